@@ -14,13 +14,13 @@ from evmesh.network.vectors.allocations import Alloc, alloc_after, alloc_json, r
 from evmesh.network.vectors.transition_input import EXIT_EVM, TransitionError, TransitionInput
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.evm.interpreter import Interpreter
+from evmesh.node.evm.machine import TransactionResult
 from evmesh.node.evm.tracers.eip3155 import StructLines
 from evmesh.node.execution.block import receipts_root, root_now
 from evmesh.node.execution.block_run import BlockRun, Executed
 from evmesh.node.execution.context import execution_context
 from evmesh.node.execution.geth_words import geth_message
 from evmesh.node.execution.ommers import pay_rewards
-from evmesh.node.execution.transaction import TransactionResult
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.hexadecimal import to_data

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
-from btclib_secp256k1 import keys, recovery
+from btclib_secp256k1 import context, ffi, keys, lib, recovery
 
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.primitives.scalars import Address
@@ -57,8 +58,29 @@ def recover(digest: bytes, y_parity: int, r: int, s: int) -> bytes:
 
 
 def recover_address(digest: bytes, y_parity: int, r: int, s: int) -> Address:
-    """The address that signed ``digest``."""
-    return address_of(recover(digest, y_parity, r, s))
+    """The address that signed ``digest``. Raises SignatureError."""
+    signer = _compiled[0](digest, y_parity, r, s) if _compiled else None
+    return signer or address_of(recover(digest, y_parity, r, s))
+
+
+RecoverSigner = Callable[[bytes, int, int, int], Address | None]
+_compiled: Final[list[RecoverSigner]] = []
+
+
+def use(function: RecoverSigner) -> None:
+    """Recover addresses with a compiled function. It returns None for an invalid signature."""
+    _compiled[:] = [function]
+
+
+def library_addresses() -> dict[str, int]:
+    """Where the context and the functions of libsecp256k1 are that such a function needs."""
+    pointers = {
+        "curve": context.ctx,
+        "parse_signature": ffi.addressof(lib, "secp256k1_ecdsa_recoverable_signature_parse_compact"),
+        "recover_key": ffi.addressof(lib, "secp256k1_ecdsa_recover"),
+        "serialize_key": ffi.addressof(lib, "secp256k1_ec_pubkey_serialize"),
+    }
+    return {name: int(ffi.cast("uintptr_t", pointer)) for name, pointer in pointers.items()}
 
 
 def _padded(private_key: bytes) -> bytes:

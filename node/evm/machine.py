@@ -19,7 +19,7 @@ from typing import Protocol, TypeAlias
 
 from evmesh.node.evm.frame import ChildCall, Frame
 from evmesh.node.evm.message import BlockEnvironment, Message, TransactionEnvironment
-from evmesh.node.evm.outcome import Halt, Outcome
+from evmesh.node.evm.outcome import Halt, Outcome, Success
 from evmesh.node.evm.spec import Spec
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Address, Hash32
@@ -96,45 +96,63 @@ class MessageMachine(ABC):
 
 
 @frozen
-class TransactionRun:
-    """The result of a transaction, with its fees paid."""
+class TransactionResult:
+    """What one transaction did. Gas in units, ``effective_gas_price`` in wei a gas.
 
-    outcome: Outcome
+    ``gas_used_before_refund``, at least the calldata floor, is the lowest gas limit with which the same execution fits.
+    ``contract_address`` is set if the transaction created a contract.
+    """
+
     gas_used: int
     gas_used_before_refund: int
+    outcome: Outcome
     logs: tuple[Log, ...]
-    state_gas_used: int = 0
-    """EIP-8037."""
+    contract_address: Address | None
+    effective_gas_price: int
+    block_gas: tuple[int, int] | None = None
+    """(regular gas before refunds, state gas), which the block counts separately (EIP-7778, EIP-8037).
+
+    None before these EIPs: then the block counts ``gas_used``.
+    """
+
+    @property
+    def succeeded(self) -> bool:
+        """Status 1 of the receipt (EIP-658)."""
+        return isinstance(self.outcome, Success)
+
+
+def block_gas(used: int, for_state: int, floor: int, spec: Spec) -> tuple[int, int] | None:
+    """What a transaction adds to the block's two sums: execution gas and state gas (EIP-7778, EIP-8037).
+
+    ``used`` is all gas used before refunds. None if the fork has a single sum.
+    """
+    return None if spec.execution_gas_max is None else (max(used - for_state, floor), for_state)
 
 
 class BlockTables(ABC):
     """Keeps accounts and slots in the machine's own memory between the transactions of a block."""
 
     @abstractmethod
-    def nonce(self, address: Address) -> int:
-        """The current nonce."""
+    def payer(self, address: Address) -> tuple[int, int, bytes]:
+        """The current nonce, balance in wei, and code."""
 
-    @abstractmethod
     def balance(self, address: Address) -> int:
         """The current balance in wei."""
+        return self.payer(address)[1]
 
-    @abstractmethod
     def code(self, address: Address) -> bytes:
         """The current code."""
+        return self.payer(address)[2]
 
     @abstractmethod
     def run_transaction(
         self, tx: Transaction, sender: Address, price: int, gas: int, floor: int, call_gas: int = 0
-    ) -> TransactionRun | None:
+    ) -> TransactionResult | None:
         """Execute a valid transaction. ``price``: wei per gas; ``gas``: for the message; ``floor``: the calldata floor.
 
         ``call_gas``: revert all changes, and give up if the message needs more than this gas. Code cannot notice that.
         None if the machine cannot. Then nothing has changed, and the caller must ``settle`` and execute it on the host.
         """
-
-    def payer(self, address: Address) -> tuple[int, int, bytes]:
-        """The current nonce, balance and code."""
-        return self.nonce(address), self.balance(address), self.code(address)
 
     def run_system_call(self, caller: Address, target: Address, data: bytes, gas: int) -> Outcome | None:
         """Call ``target`` without value or fees, while all accounts are cold. Keeps the changes of a success.

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from evmesh.node.evm.machine import BlockTables, MessageMachine, Tracer
+from evmesh.node.evm.machine import BlockTables, MessageMachine, Tracer, TransactionResult
 from evmesh.node.evm.outcome import Outcome
 from evmesh.node.evm.spec import GAS_PER_BLOB
 from evmesh.node.execution.context import ExecutionContext, RootAfter, nowhere
@@ -23,7 +23,7 @@ from evmesh.node.execution.system_calls import (
     start_of_block,
     system_call,
 )
-from evmesh.node.execution.transaction import TransactionResult, apply_transaction, block_gas, warm_at_start
+from evmesh.node.execution.transaction import apply_transaction, warm_at_start
 from evmesh.node.execution.validity import CheckedTransaction, check_transaction, orders_of
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Address, Hash32
@@ -119,10 +119,10 @@ class BlockRun:
     def apply(self, tx: Transaction, tracer: Tracer | None = None) -> TransactionResult:
         """Check and execute the next transaction. Raises InvalidTransaction without changing anything."""
         environment = self._context.block
-        if tracer is None:
-            self._open_tables()
-        else:
+        if tracer is not None:
             self.settle()
+        elif self._tables is None:
+            self._open_tables()
         checked = check_transaction(
             tx,
             accounts=self._journal if self._tables is None else self._tables,
@@ -141,7 +141,12 @@ class BlockRun:
     def apply_checked(self, checked: CheckedTransaction, tracer: Tracer | None) -> TransactionResult:
         """Execute the next transaction, or a call that was checked by its own rules."""
         tx = checked.tx
-        result = self._apply_on_tables(checked)
+        result = None
+        if self._tables is not None:
+            gas = tx.gas_limit - checked.intrinsic_gas
+            result = self._tables.run_transaction(
+                tx, checked.sender, checked.effective_gas_price, gas, checked.floor_gas
+            )
         if result is None:
             self.settle()
             self._advance_access_index()
@@ -151,15 +156,8 @@ class BlockRun:
             self._execution_gas += result.block_gas[0]
             self._state_gas += result.block_gas[1]
         self._blob_gas_used += len(tx.blob_versioned_hashes) * GAS_PER_BLOB
-        self._receipts.append(
-            Receipt(
-                type=tx.type,
-                status_or_root=int(result.succeeded) if self._state_root is None else self._state_root(),
-                cumulative_gas_used=self._gas_paid,
-                bloom=logs_bloom(result.logs),
-                logs=result.logs,
-            )
-        )
+        status = int(result.succeeded) if self._state_root is None else self._state_root()
+        self._receipts.append(Receipt(tx.type, status, self._gas_paid, logs_bloom(result.logs), result.logs))
         return result
 
     def _open_tables(self, unchanged: bool = False) -> None:
@@ -174,26 +172,6 @@ class BlockRun:
             self._journal.end_transaction()  # questions between transactions do not count for the block access list
             self._advance_access_index()
             self._tables = self._context.vm.open_block(self._journal, self._context.block, self._spec, unchanged)
-
-    def _apply_on_tables(self, checked: CheckedTransaction) -> TransactionResult | None:
-        if self._tables is None:
-            return None
-        tx = checked.tx
-        price = checked.effective_gas_price
-        ran = self._tables.run_transaction(
-            tx, checked.sender, price, tx.gas_limit - checked.intrinsic_gas, checked.floor_gas
-        )
-        if ran is None:
-            return None
-        return TransactionResult(
-            gas_used=ran.gas_used,
-            gas_used_before_refund=ran.gas_used_before_refund,
-            outcome=ran.outcome,
-            logs=ran.logs,
-            contract_address=None,
-            effective_gas_price=price,
-            block_gas=block_gas(ran.gas_used_before_refund, ran.state_gas_used, checked.floor_gas, self._spec),
-        )
 
     def _gas_used(self) -> int:
         """The header's gas used: what was paid for, or since EIP-8037 the larger of regular gas and state gas."""

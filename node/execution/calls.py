@@ -10,12 +10,12 @@ from dataclasses import replace
 from typing import Final
 
 from evmesh.node.evm.frame import Frame, GasFloorReached
-from evmesh.node.evm.machine import BlockTables, FrameResult, Tracer, TransactionRun, VirtualMachine
+from evmesh.node.evm.machine import BlockTables, FrameResult, Tracer, TransactionResult, VirtualMachine
 from evmesh.node.evm.message import BlockEnvironment
 from evmesh.node.evm.outcome import Halt, HaltReason, Outcome, Revert, Success
 from evmesh.node.evm.spec import GAS_PER_BLOB, Spec
 from evmesh.node.execution.context import ExecutionContext
-from evmesh.node.execution.transaction import TransactionResult, apply_transaction
+from evmesh.node.execution.transaction import apply_transaction
 from evmesh.node.execution.validity import (
     CheckedTransaction,
     check_blob_fee,
@@ -228,7 +228,7 @@ def _gas_of_call(
 
 # --- estimation ---------------------------------------------------------------------------------
 
-Execute = Callable[[int], TransactionResult | TransactionRun | None]
+Execute = Callable[[int], TransactionResult | None]
 """Executes a request on the original state, with this gas limit. None if it does not cover intrinsic gas or floor."""
 
 
@@ -246,7 +246,7 @@ def on_tables(request: CallRequest, setup: CallSetup, tables: BlockTables, gas_m
     block, spec = setup.context.block, setup.context.spec
     intrinsic = floor = 0
 
-    def execute(gas: int) -> TransactionRun | None:
+    def execute(gas: int) -> TransactionResult | None:
         nonlocal intrinsic, floor
         tx = request.transaction(request.type, block.chain_id, 0, gas)
         if not intrinsic:
@@ -336,7 +336,7 @@ def _allowance(request: CallRequest, setup: CallSetup) -> int:
     return min(highest, setup.gas_cap)
 
 
-def _run_with_gas(execute: Execute, gas: int) -> TransactionResult | TransactionRun | None:
+def _run_with_gas(execute: Execute, gas: int) -> TransactionResult | None:
     try:
         return execute(gas)
     except InvalidTransaction as refusal:

@@ -15,14 +15,14 @@ from functools import cache
 from typing import Final
 
 from evmesh.node.crypto.hashes import EMPTY_KECCAK
-from evmesh.node.evm.machine import Tracer
+from evmesh.node.evm.machine import Tracer, TransactionResult
 from evmesh.node.evm.spec import Spec
 from evmesh.node.evm.tracers.failed_calls import CallsOnly, CallWatch, FailedCall, newly_failed
 from evmesh.node.execution.block_run import BlockRun
 from evmesh.node.execution.calls import search_gas_limit
 from evmesh.node.execution.context import ExecutionContext
 from evmesh.node.execution.tracing import Replay
-from evmesh.node.execution.transaction import TransactionResult, apply_transaction
+from evmesh.node.execution.transaction import apply_transaction
 from evmesh.node.execution.validity import CheckedTransaction, check_gas_limit
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Address, Hash32

@@ -13,7 +13,7 @@ from enum import Enum, auto
 from typing import Final
 
 from evmesh.node.crypto.hashes import EMPTY_TRIE_ROOT
-from evmesh.node.evm.machine import VirtualMachine
+from evmesh.node.evm.machine import TransactionResult, VirtualMachine
 from evmesh.node.evm.spec import Spec
 from evmesh.node.evm.tracers.log_tracer import LogTracer
 from evmesh.node.execution.block import finished
@@ -24,7 +24,6 @@ from evmesh.node.execution.fees import base_fee, excess_blob_gas
 from evmesh.node.execution.header import next_slot_number
 from evmesh.node.execution.ommers import pay_rewards
 from evmesh.node.execution.overrides import BlockOverrides, with_moved_precompiles
-from evmesh.node.execution.transaction import TransactionResult
 from evmesh.node.execution.validity import CheckedTransaction, nonce_mismatch
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.frozen import frozen

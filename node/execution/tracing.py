@@ -11,11 +11,11 @@ from typing import Any, TypeVar
 
 from evmesh.node.crypto.hashes import EMPTY_KECCAK, keccak256
 from evmesh.node.evm.addresses import create_address
+from evmesh.node.evm.machine import TransactionResult
 from evmesh.node.evm.tracers.transaction_tracer import TransactionStart, TransactionTracer
 from evmesh.node.execution.block_run import BlockRun
 from evmesh.node.execution.calls import CallRequest, run_call
 from evmesh.node.execution.context import ExecutionContext
-from evmesh.node.execution.transaction import TransactionResult
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.state.account import Account

@@ -13,44 +13,16 @@ from dataclasses import replace
 from evmesh.node.evm import state_gas
 from evmesh.node.evm.addresses import create_address, delegation_target
 from evmesh.node.evm.call_stack import execute_message
-from evmesh.node.evm.machine import Tracer
+from evmesh.node.evm.machine import Tracer, TransactionResult, block_gas
 from evmesh.node.evm.message import BlockEnvironment, CallKind, Message, TransactionEnvironment
 from evmesh.node.evm.outcome import Halt, HaltReason, Outcome, Success
 from evmesh.node.evm.spec import Spec
 from evmesh.node.execution.authorizations import RemainingGas, apply_authorizations
 from evmesh.node.execution.context import ExecutionContext
 from evmesh.node.execution.validity import CheckedTransaction
-from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Address
 from evmesh.node.state.journal import JournaledState
-from evmesh.node.types.receipts import Log
 from evmesh.node.types.transactions import Transaction
-
-
-@frozen
-class TransactionResult:
-    """What one transaction did. Gas in units, ``effective_gas_price`` in wei a gas.
-
-    ``gas_used_before_refund``, at least the calldata floor, is the lowest gas limit with which the same execution fits.
-    ``contract_address`` is set if the transaction created a contract.
-    """
-
-    gas_used: int
-    gas_used_before_refund: int
-    outcome: Outcome
-    logs: tuple[Log, ...]
-    contract_address: Address | None
-    effective_gas_price: int
-    block_gas: tuple[int, int] | None = None
-    """(regular gas before refunds, state gas), which the block counts separately (EIP-7778, EIP-8037).
-
-    None before these EIPs: then the block counts ``gas_used``.
-    """
-
-    @property
-    def succeeded(self) -> bool:
-        """Status 1 of the receipt (EIP-658)."""
-        return isinstance(self.outcome, Success)
 
 
 def apply_transaction(
@@ -110,14 +82,6 @@ def apply_transaction(
         effective_gas_price=price,
         block_gas=block_gas(used_before_refund, reservoir - state, checked.floor_gas, spec),
     )
-
-
-def block_gas(used: int, for_state: int, floor: int, spec: Spec) -> tuple[int, int] | None:
-    """What a transaction adds to the block's two sums: execution gas and state gas (EIP-7778, EIP-8037).
-
-    ``used`` is all gas used before refunds. None if the fork has a single sum.
-    """
-    return None if spec.execution_gas_max is None else (max(used - for_state, floor), for_state)
 
 
 def _out_of_gas_before_start(message: Message, tracer: Tracer | None) -> Outcome:

@@ -88,7 +88,7 @@ def check_static(tx: Transaction, spec: Spec, chain_id: int, gas_limit: int) -> 
             raise InvalidTransaction(TransactionReason.TYPE_4_TX_CONTRACT_CREATION, sender=sender)
         if not tx.authorization_list:
             raise InvalidTransaction(TransactionReason.TYPE_4_EMPTY_AUTHORIZATION_LIST, sender=sender)
-    return StaticCheck(sender=sender, intrinsic_gas=intrinsic, floor_gas=floor, blob_gas=blob_gas)
+    return StaticCheck(sender, intrinsic, floor, blob_gas)
 
 
 # --- one function for each rule; execution/calls.py uses those that also apply to calls ---
@@ -210,15 +210,8 @@ def check_transaction(
     check_funds(sender, balance, maximum_cost(tx))
     if code and tx.type != UNSIGNED:
         check_sender_code(sender, code, spec)
-    return CheckedTransaction(
-        tx=tx,
-        sender=sender,
-        intrinsic_gas=static.intrinsic_gas,
-        floor_gas=static.floor_gas,
-        blob_gas=static.blob_gas,
-        effective_gas_price=tx.effective_gas_price(base_fee),
-        blob_base_fee=blob_base_fee,
-    )
+    price = tx.effective_gas_price(base_fee)
+    return CheckedTransaction(tx, sender, static.intrinsic_gas, static.floor_gas, static.blob_gas, price, blob_base_fee)
 
 
 def maximum_cost(tx: Transaction) -> int:

@@ -30,7 +30,7 @@ def encode_length(length: int, offset: int) -> bytes:
     if length < 56:
         return _BYTES[offset + length]
     size = (length.bit_length() + 7) // 8
-    return bytes((offset + 55 + size,)) + length.to_bytes(size, "big")
+    return _BYTES[offset + 55 + size] + length.to_bytes(size, "big")
 
 
 def encode_bytes(data: bytes) -> bytes:

@@ -16,7 +16,7 @@ from typing import Any, Final
 
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.evm.frame import ChildCall, Frame, GasFloorReached
-from evmesh.node.evm.machine import BlockTables, FrameResult, MessageMachine, Tracer, TransactionRun, VirtualMachine
+from evmesh.node.evm.machine import BlockTables, FrameResult, MessageMachine, Tracer, TransactionResult, VirtualMachine
 from evmesh.node.evm.outcome import Outcome
 from evmesh.node.execution.calls import (
     CallRequest,
@@ -28,7 +28,7 @@ from evmesh.node.execution.calls import (
     short_call,
 )
 from evmesh.node.execution.context import ExecutionContext
-from evmesh.node.execution.transaction import TransactionResult, warm_at_start
+from evmesh.node.execution.transaction import warm_at_start
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Address
 from evmesh.node.runtime.clock import Clock
@@ -122,7 +122,7 @@ def _a_few(execute: Execute) -> Execute:
     """The same, but raises GasFloorReached after EXECUTIONS_MAX executions."""
     left = iter(range(EXECUTIONS_MAX))
 
-    def execute_again(gas: int) -> TransactionResult | TransactionRun | None:
+    def execute_again(gas: int) -> TransactionResult | None:
         if next(left, None) is None:
             raise GasFloorReached
         return execute(gas)

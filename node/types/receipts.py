@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import field
 from functools import lru_cache
 from typing import Final, NamedTuple
@@ -38,7 +38,7 @@ def bloom_bits(entry: bytes) -> int:
     return bits
 
 
-def logs_bloom(logs: Iterable[Log]) -> bytes:
+def bloom_in_python(logs: Iterable[Log]) -> bytes:
     """The bloom filter of these logs, 256 bytes."""
     seen: dict[bytes, int] = {}
     bits = 0
@@ -48,6 +48,19 @@ def logs_bloom(logs: Iterable[Log]) -> bytes:
                 seen[entry] = bloom_bits(entry)
                 bits |= seen[entry]
     return bits.to_bytes(BLOOM_BYTES, "big")
+
+
+_bloom: Final[list[Callable[[Iterable[Log]], bytes]]] = [bloom_in_python]
+
+
+def logs_bloom(logs: Iterable[Log]) -> bytes:
+    """The bloom filter of these logs, by compiled code where that runs."""
+    return _bloom[0](logs) if logs else EMPTY_BLOOM
+
+
+def use(function: Callable[[Iterable[Log]], bytes]) -> None:
+    """Compute bloom filters with a compiled function."""
+    _bloom[:] = [function]
 
 
 def bloom_union(blooms: Iterable[bytes]) -> bytes:
@@ -79,10 +92,9 @@ class Receipt:
         """The consensus encoding: RLP, with the type byte in front for typed transactions (EIP-2718)."""
         raw = self._raw
         if raw is None:
-            logs = [(log.address, log.topics, log.data) for log in self.logs]  # compiled code takes plain tuples only
-            raw = rlp.encode((self.status_or_root, self.cumulative_gas_used, self.bloom, logs))
+            raw = rlp.encode((self.status_or_root, self.cumulative_gas_used, self.bloom, self.logs))
             if self.type != 0:
-                raw = bytes((self.type,)) + raw
+                raw = self.type.to_bytes() + raw
             object.__setattr__(self, "_raw", raw)
         return raw
 
@@ -119,7 +131,7 @@ def _decode_log(item: rlp.Item) -> Log:
 
 def encode_receipts(receipts: Sequence[Receipt]) -> bytes:
     """Encode the receipts of a block for storage: an RLP list of consensus encodings."""
-    return rlp.encode_list([rlp.encode_bytes(receipt.encode()) for receipt in receipts])
+    return rlp.encode_list([rlp.encode(receipt.encode()) for receipt in receipts])
 
 
 def decode_receipts(data: bytes) -> tuple[Receipt, ...]:

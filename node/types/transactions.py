@@ -16,8 +16,9 @@ for fees and validity needs no cases for the types.
 from __future__ import annotations
 
 from dataclasses import field, replace
+from types import MethodType
 from typing import Final
-from weakref import WeakValueDictionary
+from weakref import ref
 
 from evmesh.node.crypto import secp256k1
 from evmesh.node.crypto.hashes import keccak256
@@ -121,7 +122,8 @@ class Transaction:
 
     def effective_gas_price(self, base_fee: int) -> int:
         """The price per gas that the sender pays in a block with this base fee, in wei (EIP-1559)."""
-        return min(self.max_fee_per_gas, base_fee + self.max_priority_fee_per_gas)
+        price = base_fee + self.max_priority_fee_per_gas
+        return price if price < self.max_fee_per_gas else self.max_fee_per_gas
 
     def encode(self) -> bytes:
         """The canonical encoding, for the hash and for gossip."""
@@ -165,8 +167,6 @@ class Transaction:
         return found
 
     def _recovered(self) -> Address:
-        if not (0 < self.r < secp256k1.ORDER and 0 < self.s < secp256k1.ORDER):
-            raise InvalidTransaction(TransactionReason.INVALID_SIGNATURE_VRS, r=self.r, s=self.s)
         try:
             return secp256k1.recover_address(self.signing_hash(), self.y_parity, self.r, self.s)
         except secp256k1.SignatureError as error:
@@ -189,7 +189,7 @@ class Transaction:
     def block_item(self) -> bytes:
         """The encoding in the transaction list of a block: typed transactions are RLP strings there (EIP-2718)."""
         raw = self.encode()
-        return raw if self.type == LEGACY else rlp.encode_bytes(raw)
+        return raw if self.type == LEGACY else rlp.encode(raw)
 
 
 def _encode_unsigned(tx: Transaction) -> bytes:
@@ -207,12 +207,10 @@ def _with_type(kind: int, payload: bytes) -> bytes:
 def _without_signature(raw: bytes, tx: Transaction) -> bytes:
     """What the sender of a typed transaction signs: its encoding without the last three items."""
     start = 2 if raw[1] < 0xF8 else raw[1] - 0xF5
-    end = len(raw) - _encoded_bytes(tx.y_parity) - _encoded_bytes(tx.r) - _encoded_bytes(tx.s)
+    end = len(raw)
+    for number in (tx.y_parity, tx.r, tx.s):
+        end -= 1 if number < 0x80 else (number.bit_length() + 15) // 8
     return raw[:1] + rlp.encode_length(end - start, 0xC0) + raw[start:end]
-
-
-def _encoded_bytes(number: int) -> int:
-    return 1 if number < 0x80 else 1 + (number.bit_length() + 7) // 8
 
 
 def _unsigned_fields(tx: Transaction) -> list[rlp.Encodable]:
@@ -233,19 +231,19 @@ def _unsigned_fields(tx: Transaction) -> list[rlp.Encodable]:
 # --- decoding -----------------------------------------------------------------------------------
 
 
-_DECODED: Final[WeakValueDictionary[bytes, Transaction]] = WeakValueDictionary()
+_DECODED: Final[dict[bytes, ref[Transaction]]] = {}
 """All decoded transactions that are in use, by encoding.
 
 A node gets the same bytes in gossip, proposals and sync and from disk. So it decodes them, and recovers the sender,
-once.
+once. A WeakValueDictionary would take longer than decoding.
 """
+_forget: Final = _DECODED.pop
 
 
 def decode(raw: bytes) -> Transaction:
     """Decode a transaction. Raises InvalidTransaction, which names the field."""
     raw = bytes(raw)
-    known = _DECODED.get(raw)
-    if known is not None:
+    if (reference := _DECODED.get(raw)) and (known := reference()):
         return known
     if not raw:
         raise InvalidTransaction(TransactionReason.RLP_INVALID, problem="empty transaction")
@@ -262,7 +260,7 @@ def decode(raw: bytes) -> Transaction:
     except rlp.RLPError as error:
         raise InvalidTransaction(_rlp_reason(str(error)), problem=str(error)) from error
     _keep(tx, "_raw", raw)
-    _DECODED[raw] = tx
+    _DECODED[raw] = ref(tx, MethodType(_forget, raw))
     return tx
 
 
@@ -386,24 +384,13 @@ def _decode_typed(kind: int, payload: bytes) -> Transaction:
         if not target:
             raise InvalidTransaction(TransactionReason.TYPE_4_TX_CONTRACT_CREATION)
         authorizations = tuple(_decode_authorization(item) for item in values[-4])
+    chain_id, nonce, priority_fee, max_fee = values[0], values[1], values[2], values[fees_end - 1]
+    access_list = _decode_access_list(accesses) if accesses else ()
+    # without keywords, which would double the time
     return Transaction(
-        type=kind,
-        nonce=values[1],
-        max_fee_per_gas=values[fees_end - 1],
-        max_priority_fee_per_gas=values[2],
-        gas_limit=gas_limit,
-        to=target or None,
-        value=value,
-        data=data,
-        chain_id=values[0],
-        access_list=_decode_access_list(accesses) if accesses else (),
-        max_fee_per_blob_gas=blob_fee,
-        blob_versioned_hashes=blob_hashes,
-        authorization_list=authorizations,
-        y_parity=y_parity,
-        r=r,
-        s=s,
-    )
+        kind, nonce, gas_limit, target or None, value, data, max_fee, priority_fee, chain_id, access_list,
+        blob_fee, blob_hashes, authorizations, None, y_parity, r, s,
+    )  # fmt: skip
 
 
 def _decode_access_list(items: list[rlp.Item]) -> tuple[AccessListEntry, ...]:

@@ -4,10 +4,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from evmesh.node.evm.interpreter import Interpreter
+from evmesh.node.evm.machine import TransactionResult
 from evmesh.node.evm.message import BlockEnvironment
 from evmesh.node.evm.opcodes import Opcode
 from evmesh.node.execution.context import ExecutionContext
-from evmesh.node.execution.transaction import TransactionResult, apply_transaction
+from evmesh.node.execution.transaction import apply_transaction
 from evmesh.node.execution.validity import check_transaction
 from evmesh.node.forks.schedule import SPECS_BY_NAME
 from evmesh.node.primitives.scalars import ETHER, GWEI, ZERO_HASH, Address

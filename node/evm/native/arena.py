@@ -21,7 +21,6 @@ from evmesh.node.evm.native.runtime.records import (
     STACK_BYTES,
     Account,
     Frame,
-    Order,
     Rules,
     Run,
     Slot,
@@ -113,7 +112,6 @@ class Arena:
         self.deployed = Area(DEPLOYED_BYTES)
         self.active = Area(4 << ACCOUNTS_BITS)
         self.digests = Area(DIGESTS * DIGEST_BYTES)
-        self.order = Area(size_of(Order))
         self.spec: object = None
         """The fork whose rules and table are set."""
         first: dict[str, int] = {

@@ -9,7 +9,7 @@ import ctypes
 import functools
 import struct
 from collections.abc import Iterator, Sequence
-from typing import Final, NamedTuple
+from typing import Final
 
 from evmesh.node.evm.message import BlockEnvironment, TransactionEnvironment
 from evmesh.node.evm.native.accesses import changes, looked_at
@@ -46,18 +46,6 @@ ACCOUNTS_KEPT: Final = 24
 SLOTS_KEPT: Final = 128
 """With more in the tables, looking through them takes longer than reading again what the next block needs."""
 _TWELVE_ZEROS: Final = bytes(12)
-
-
-class AccountState(NamedTuple):
-    """``balance`` and ``code_hash`` are words. ``code`` and ``jumps`` are addresses if the code is loaded."""
-
-    balance: bytes
-    code_hash: bytes
-    nonce: int
-    code: int
-    code_size: int
-    jumps: int
-    flags: int
 
 
 class Content:
@@ -102,7 +90,7 @@ class Bridge:
             self.kept.append(hashes)
             place = address_of(hashes)
         self.arena.begin(target[::-1] + _TWELVE_ZEROS, place, len(tx.blob_versioned_hashes))
-        self.surround(tx.origin, tx.gas_price)
+        self.arena.surroundings.view[:64] = tx.origin[::-1] + _TWELVE_ZEROS + tx.gas_price.to_bytes(32, "little")
 
     def begin_block(self, host: JournaledState, block: BlockEnvironment, spec: Spec, unchanged: bool) -> None:
         """Prepare the tables for many transactions. They keep their content if it belongs to the host's state.
@@ -143,13 +131,9 @@ class Bridge:
             self._block = block
             self.arena.forget_hashes()
 
-    def surround(self, origin: Address, gas_price: int) -> None:
-        """Set the transaction's fields in ``Surroundings``."""
-        self.arena.surroundings.view[:64] = origin[::-1] + _TWELVE_ZEROS + gas_price.to_bytes(32, "little")
-
-    def state_of(self, number: int) -> AccountState:
-        """The values of the account at a position in the table."""
-        return AccountState._make(_STATE.unpack_from(self.arena.accounts.view, number * _ACCOUNT_BYTES + _BALANCE_AT))
+    def state_of(self, number: int) -> tuple[bytes, bytes, int, int, int, int, int]:
+        """The fields from ``balance`` to ``flags`` of the account at a position in the table."""
+        return _STATE.unpack_from(self.arena.accounts.view, number * _ACCOUNT_BYTES + _BALANCE_AT)
 
     def keep(self, thing: object) -> None:
         """Keep an object until the next message."""
@@ -351,10 +335,6 @@ class Bridge:
         self._host.touch(address)
         self._host.rollback(checkpoint)
 
-    def logs(self, length: int) -> list[Log]:
-        """Decode the logs in the first ``length`` bytes."""
-        return read_logs(self.arena.logs.view[:length], self.addresses)
-
 
 class LaterLogs:
     """Logs that are decoded when they are first read. Before, they only cost a copy of their bytes."""
@@ -421,10 +401,6 @@ def block_words(block: BlockEnvironment) -> bytes:
         block.slot_number,
     )
     return b"".join([word.to_bytes(32, "little") for word in words])
-
-
-def _number(word: bytes) -> int:
-    return int.from_bytes(word, "little")
 
 
 def view_u64(view: memoryview, at: int) -> int:

@@ -31,12 +31,12 @@ _REASONS: Final = {
 }
 
 
-def outcome_of(bridge: Bridge, status: int, gas: int, state_gas: int, output: int, size: int, spec: Spec) -> Outcome:
-    """The outcome of the outermost frame. ``output`` is an address, ``size`` the number of bytes there."""
+def outcome_of(bridge: Bridge, status: int, gas: int, state_gas: int, output: bytes, spec: Spec) -> Outcome:
+    """The outcome of the outermost frame."""
     if status == records.SUCCEEDED:
-        return Success(gas, ctypes.string_at(output, size) if size else b"", state_gas)
+        return Success(gas, output, state_gas)
     if status == records.REVERTED:
-        return Revert(gas, ctypes.string_at(output, size) if size else b"")
+        return Revert(gas, output)
     return Halt(_REASONS[status], _detail(bridge, status, spec))
 
 

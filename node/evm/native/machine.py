@@ -15,7 +15,7 @@ from evmesh.node.evm.frame import Frame
 from evmesh.node.evm.interpreter import Interpreter
 from evmesh.node.evm.machine import BlockTables, FrameResult, MessageMachine, Tracer
 from evmesh.node.evm.message import BlockEnvironment, Message, TransactionEnvironment
-from evmesh.node.evm.native import object_file, precompiled
+from evmesh.node.evm.native import object_file, object_functions, precompiled
 from evmesh.node.evm.native.block_tables import MUCH_GAS, SHORT_GAS, NativeTables
 from evmesh.node.evm.native.bridge import Bridge, address_of
 from evmesh.node.evm.native.codes import CodeCache
@@ -52,9 +52,7 @@ class NativeMachine(MessageMachine):
         at, other = (kind(None, place, place, ctypes.c_uint64) for kind in (ctypes.PYFUNCTYPE, ctypes.CFUNCTYPE))
         self._run = at(addresses["run_message"])
         self._run_long = other(addresses["run_message"])
-        at, other = (kind(None, place, place, place, ctypes.c_char_p) for kind in (ctypes.PYFUNCTYPE, ctypes.CFUNCTYPE))
-        run_transaction = addresses["run_transaction"]
-        self._entries = at(run_transaction), other(run_transaction), at(addresses["run_system_call"])
+        self._run_order = object_functions.functions(loaded).run_order if object_functions.layout_is_known() else None
         self._handler_at = ctypes.CFUNCTYPE(ctypes.c_uint64, ctypes.c_uint64)(addresses[HANDLER_AT])
         of_code = ctypes.PYFUNCTYPE(None, ctypes.c_void_p, ctypes.c_uint64, ctypes.c_void_p)
         self._find_jumps = of_code(addresses["find_jumps"])
@@ -161,7 +159,9 @@ class NativeMachine(MessageMachine):
             self.given_up += 1
             arena.shrink()
             return None
-        outcome = outcome_of(bridge, status, frame[0], frame[-2], frame[_OUTPUT], frame[_OUTPUT_SIZE], spec)
+        size = frame[_OUTPUT_SIZE] if status in (records.SUCCEEDED, records.REVERTED) else 0
+        output = ctypes.string_at(frame[_OUTPUT], size) if size else b""
+        outcome = outcome_of(bridge, status, frame[0], frame[-2], output, spec)
         if isinstance(outcome, Success):
             bridge.write_back(counters)
         else:
@@ -177,8 +177,10 @@ class NativeMachine(MessageMachine):
     ) -> BlockTables | None:
         """Open tables for the block's transactions.
 
-        None if the native machine does not support the fork or the block's values.
+        None if the native machine does not support the fork, the block's values or this interpreter.
         """
+        if self._run_order is None:
+            return None
         try:
             bridge = self._idle.pop() if self._idle else self._new_bridge()
         except OSError:
@@ -189,11 +191,7 @@ class NativeMachine(MessageMachine):
         except (UnknownInstruction, OverflowError):
             self._idle.append(bridge)
             return None
-        return NativeTables(bridge, self._entries, host, block, spec, self._give_back)
-
-    def _give_back(self, bridge: Bridge, spec: Spec) -> None:
-        """Release the arena of a block."""
-        self._idle.append(bridge)
+        return NativeTables(bridge, self._run_order, host, block, spec, self._idle.append)
 
 
 def load_machine(say: Callable[[str], None] = lambda line: None) -> NativeMachine:

@@ -18,14 +18,16 @@ from typing import Any, Final, Protocol
 
 from evmesh.node.evm.native import elf, llvm
 from evmesh.node.evm.native.compiler.module import HANDLER_AT, compile_module
-from evmesh.node.evm.native.interpreter import calls, catalogue, transaction
+from evmesh.node.evm.native.interpreter import calls, catalogue, orders
 from evmesh.node.evm.native.runtime import (
     blake2f,
     bn254_multiples,
     bn254_pairing,
     keccak,
     list_roots,
+    log_objects,
     rlp_objects,
+    signers,
     trie_nodes,
     trie_updates,
     world,
@@ -35,8 +37,9 @@ from evmesh.node.runtime.platform.cache_folder import cache_folder, is_ours_alon
 
 EXPORTS: Final[dict[str, Callable[..., Any]]] = {
     "run_message": calls.run_message,
-    "run_transaction": transaction.run_transaction,
-    "run_system_call": transaction.run_system_call,
+    "run_order": orders.run_order,
+    "logs_bloom": log_objects.logs_bloom,
+    "recover_signer": signers.recover_signer,
     "find_jumps": world.find_jumps,
     "keccak256": keccak.keccak256,
     "blake2f": blake2f.blake2f,

@@ -1,4 +1,4 @@
-"""Compiled functions that read and make objects of Python: for RLP and for the roots of lists.
+"""Compiled functions that read and make objects of Python: for RLP, tries, transactions, logs and signers.
 
 The interpreter calls them as it calls its own functions in C, which takes a tenth of the time of a call by ctypes.
 """
@@ -8,16 +8,19 @@ from __future__ import annotations
 import ctypes
 import sys
 from array import array
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Any, Final, NamedTuple
 
+from evmesh.node.crypto import secp256k1
 from evmesh.node.evm.native.compiler.types import layout
 from evmesh.node.evm.native.object_file import LoadedObject
-from evmesh.node.evm.native.runtime import rlp_objects
+from evmesh.node.evm.native.runtime import objects
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.scalars import Hash32
 from evmesh.node.trie import ordered_root
 from evmesh.node.trie.compiled import FindValue, UpdateTrie
+from evmesh.node.types import receipts
 
 ROOM_BYTES: Final = 64 * 1024
 """Longer encodings are made in Python: they contain few and large items."""
@@ -43,6 +46,10 @@ _FUNCTIONS: Final = {
     "forget_error": "PyErr_Clear",
     "call": "PyObject_CallOneArg",
     "call_with": "PyObject_CallObject",
+    "number_to_bytes": "_PyLong_AsByteArray",
+    "new_signed_number": "PyLong_FromLongLong",
+    "unlock": "PyEval_SaveThread",
+    "lock": "PyEval_RestoreThread",
 }
 
 
@@ -58,22 +65,26 @@ class _Definition(ctypes.Structure):
 
 
 def layout_is_known() -> bool:
-    """Whether this interpreter has the functions, and objects with the layout, that rlp_objects.py uses."""
+    """Whether this interpreter has the functions, and objects with the layout, that objects.py uses."""
     sample, word = (b"four", [1, 2]), ctypes.sizeof(ctypes.c_void_p)
     return (
         word == 8
         and all(hasattr(ctypes.pythonapi, symbol) for symbol in _FUNCTIONS.values())
         and sys.implementation.name == "cpython"
-        and bytes.__basicsize__ == rlp_objects.BYTES + 1
-        and [_word(sample[0], at) for at in (rlp_objects.TYPE, rlp_objects.COUNT)] == [id(bytes), 4]
-        and [_word(sample, at) for at in (rlp_objects.TYPE, rlp_objects.COUNT)] == [id(tuple), 2]
+        and bytes.__basicsize__ == objects.BYTES + 1
+        and [_word(sample[0], at) for at in (objects.TYPE, objects.COUNT)] == [id(bytes), 4]
+        and [_word(sample, at) for at in (objects.TYPE, objects.COUNT)] == [id(tuple), 2]
         and _word(sample, tuple.__basicsize__ + word) == id(sample[1])
-        and ctypes.c_size_t.from_address(_word(sample[1], rlp_objects.LIST_ITEMS)).value == id(1)
+        and ctypes.c_size_t.from_address(_word(sample[1], objects.LIST_ITEMS)).value == id(1)
     )
 
 
 def _word(owner: object, offset: int) -> int:
     return ctypes.c_size_t.from_address(id(owner) + offset).value
+
+
+RunOrder = Callable[..., tuple[int, int, int, int, int, bytes, tuple[receipts.Log, ...]] | None]
+"""See interpreter/orders.py."""
 
 
 class ObjectFunctions(NamedTuple):
@@ -86,6 +97,9 @@ class ObjectFunctions(NamedTuple):
     read_record: Callable[[bytes, bytes], tuple[Any, ...] | None]
     find_value: FindValue
     update_trie: UpdateTrie
+    logs_bloom: Callable[[Iterable[receipts.Log]], bytes]
+    recover_signer: secp256k1.RecoverSigner
+    run_order: RunOrder
 
 
 def functions(loaded: LoadedObject) -> ObjectFunctions:
@@ -96,13 +110,17 @@ def functions(loaded: LoadedObject) -> ObjectFunctions:
         "plain_encode": rlp.encode_plainly,
         "plain_decode": rlp.decode_plainly,
         "plain_root": ordered_root.root_in_python,
+        "plain_bloom": receipts.bloom_in_python,
+        "log_type": receipts.Log,
+        "new_log": partial(tuple.__new__, receipts.Log),
         "none": None,
     }
     values = {name: id(value) for name, value in needed.items()} | {"tuple_items": tuple.__basicsize__}
     values |= {f"{kind.__name__}_type": id(kind) for kind in (bytes, list, tuple, int)}
     values |= {name: _address(getattr(ctypes.pythonapi, symbol)) for name, symbol in _FUNCTIONS.items()}
     values |= {"room": ctypes.addressof(room), "room_end": ctypes.addressof(room) + ROOM_BYTES}
-    state = array("Q", (values[name] for name in layout(rlp_objects.Python))).tobytes()
+    values |= secp256k1.library_addresses()
+    state = array("Q", (values[name] for name in layout(objects.Python))).tobytes()
     _KEPT.append((loaded, room, needed, state))
     return ObjectFunctions(
         _function(loaded, "encode_rlp", state, _ONE_ARGUMENT),
@@ -112,6 +130,9 @@ def functions(loaded: LoadedObject) -> ObjectFunctions:
         _function(loaded, "read_record", state, _SEVERAL_ARGUMENTS),
         _function(loaded, "find_value", state, _SEVERAL_ARGUMENTS),
         _function(loaded, "update_trie", state, _SEVERAL_ARGUMENTS),
+        _function(loaded, "logs_bloom", state, _ONE_ARGUMENT),
+        _function(loaded, "recover_signer", state, _SEVERAL_ARGUMENTS),
+        _function(loaded, "run_order", state, _SEVERAL_ARGUMENTS),
     )
 
 

@@ -7,12 +7,13 @@ import ctypes
 import functools
 import importlib
 
-from evmesh.node.crypto import blake2f, bn254
+from evmesh.node.crypto import blake2f, bn254, secp256k1
 from evmesh.node.evm.native import object_file, object_functions
 from evmesh.node.evm.native.object_file import LoadedObject, NativeUnavailable
 from evmesh.node.primitives import records, rlp
 from evmesh.node.runtime.platform import system
 from evmesh.node.trie import compiled, ordered_root
+from evmesh.node.types import receipts
 
 
 def hand_over(loaded: LoadedObject) -> None:
@@ -25,6 +26,8 @@ def hand_over(loaded: LoadedObject) -> None:
             rlp.use(functions.encode, functions.decode, functions.split)
             ordered_root.use(functions.list_root)
             records.use(functions.read_record)
+            receipts.use(functions.logs_bloom)
+            secp256k1.use(functions.recover_signer)
             compiled.use(functions.find_value, functions.update_trie)
 
 

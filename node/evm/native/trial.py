@@ -11,6 +11,7 @@ from __future__ import annotations
 import sys
 from typing import Any, Final, cast
 
+from evmesh.node.crypto import secp256k1
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.evm.gas_schedule import GasSchedule
 from evmesh.node.evm.instruction import Instruction, instruction_set
@@ -74,7 +75,12 @@ def run(content: bytes) -> bool:
 def _reads_objects(loaded: object_file.LoadedObject) -> bool:
     functions, items = object_functions.functions(loaded), [b"one", b"two"]
     decoded = functions.decode(functions.encode((2**70, items)))
-    return decoded == [(2**70).to_bytes(9, "big"), items] and functions.list_root(items) == root_in_python(items)
+    digest = key = keccak256(CODE)
+    return (
+        decoded == [(2**70).to_bytes(9, "big"), items]
+        and functions.list_root(items) == root_in_python(items)
+        and functions.recover_signer(digest, *secp256k1.sign(digest, key)) == secp256k1.address_of_private_key(key)
+    )
 
 
 def main(what: str) -> int:

@@ -490,7 +490,7 @@ class Expressions:
             self.emit(f"call {HANDLER_CONVENTION} void {function}({passed})")
             return Value("", VOID)
         if name == "ask":
-            function, passed = self._call_address(node, values, (POINTER, U64, U64, U64))
+            function, passed = self._call_address(node, values, (POINTER, *[U64] * (len(values) - 2)))
             return self.result(f"call i64 {function}({passed})", I64)
         self.refuse(node, "is not supported here")
 

@@ -114,13 +114,13 @@ class FunctionCompiler(Expressions):
         for name, kind in signature.parameters:
             place = self.allocate(kind.ir)
             self.variables[name] = (place, kind)
-            self.emit(f"store {kind.ir} %{name}, ptr {place}, align 8")
+            self.emit(f"store {kind.ir} %given.{name}, ptr {place}, align 8")
         self.statements(self._body.body)
         if not self.ended:
             if signature.returns != VOID:
                 self.refuse(self._body, "the end is reached without a result")
             self.emit("ret void")
-        parameters = ", ".join(f"{kind.ir} %{name}" for name, kind in signature.parameters)
+        parameters = ", ".join(f"{kind.ir} %given.{name}" for name, kind in signature.parameters)
         linkage = "" if exported else "internal "
         name = exported or signature.name
         head = f'define {linkage}{signature.convention}{signature.returns.ir} @"{name}"({parameters})'

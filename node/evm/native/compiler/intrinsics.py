@@ -151,8 +151,8 @@ def is_null(address: ptr | Struct) -> bool:
     raise OnlyCompiled
 
 
-def ask(function: ptr, subject: ptr | Struct, a: u64, b: u64, c: u64) -> i64:
-    """Call a C function ``int64 f(void*, uint64, uint64, uint64)``. It may have fewer parameters."""
+def ask(function: ptr, subject: ptr | Struct, *numbers: u64) -> i64:
+    """Call a C function ``int64 f(void*, uint64, …)`` with up to six arguments. It may have fewer parameters."""
     raise OnlyCompiled
 
 

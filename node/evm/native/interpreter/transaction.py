@@ -213,15 +213,6 @@ def run_code(run: Run, frame: Frame) -> None:
         call_handler(first, frame, frame.pc, frame.sp, frame.gas, run.rows)
 
 
-@inline
-def report(run: Run, frame: Frame, order: Order) -> None:
-    """Tell Python how the message has ended."""
-    order.output = frame.output
-    order.output_size = frame.output_size
-    order.logs_length = run.logs_length
-    order.status = frame.status
-
-
 @apart
 def run_transaction(run: Run, frame: Frame, order: Order, data: ptr) -> None:
     """Run a transaction. Afterwards ``order.status`` is the status of the message, or GIVEN_UP.
@@ -270,7 +261,7 @@ def run_transaction(run: Run, frame: Frame, order: Order, data: ptr) -> None:
         if order.lists_changes != 0:
             list_changes(run, order.lists_changes)
         if run.given_up == 0:
-            report(run, frame, order)
+            order.status = frame.status
             if order.call_gas == 0:
                 return
     roll_back(run, u64(0))
@@ -307,6 +298,6 @@ def make_system_call(run: Run, frame: Frame, order: Order, data: ptr) -> None:
         order.state_gas_left = frame.state_gas
         remove_empty(run)
         if run.given_up == 0:
-            report(run, frame, order)
+            order.status = frame.status
             return
     roll_back(run, u64(0))

@@ -20,15 +20,8 @@ from evmesh.node.evm.native.compiler.intrinsics import (
 )
 from evmesh.node.evm.native.compiler.types import ptr, u8, u64
 from evmesh.node.evm.native.runtime.keccak import keccak256
-from evmesh.node.evm.native.runtime.rlp_objects import (
-    BYTES,
-    COUNT,
-    LIST_ITEMS,
-    TYPE,
-    Python,
-    in_python,
-    write_length,
-)
+from evmesh.node.evm.native.runtime.objects import BYTES, COUNT, LIST_ITEMS, TYPE, Python, in_python
+from evmesh.node.evm.native.runtime.rlp_objects import write_length
 
 ITEMS_MAX: Final = 65_536
 """With more items, keys would have four bytes."""
@@ -46,7 +39,7 @@ def list_root(state: ptr, items: ptr) -> ptr:
         if not is_null(start):
             root: ptr = scratch(32)
             keccak256(start, python.room_end - start, root)
-            return ptr(ask(python.new_bytes, root, 32, 0, 0))
+            return ptr(ask(python.new_bytes, root, 32))
     return in_python(python, python.plain_root, items)
 
 

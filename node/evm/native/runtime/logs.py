@@ -24,12 +24,18 @@ TOPIC_WORD: Final = int.from_bytes(TRANSFER_TOPIC, "big")
 
 
 @inline
+def record_size(topics: u64, size: u64) -> u64:
+    """The bytes of a record with so many topics and bytes of data."""
+    return ((size + 7) & ~u64(7)) + HEAD + 32 * topics
+
+
+@inline
 def add_log(run: Run, account: Account, topics: u64, size: u64) -> ptr:
     """Reserve room for a log. Its topics start after ``HEAD`` bytes.
 
     If there is no room, return 0 and give the message up.
     """
-    used: u64 = ((size + 7) & ~u64(7)) + HEAD + 32 * topics
+    used: u64 = record_size(topics, size)
     if unlikely(used > run.logs_capacity - run.logs_length):
         give_up(run)
         return ptr(0)

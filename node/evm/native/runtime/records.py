@@ -341,21 +341,21 @@ class Order(Struct):
     removes_empty: u64
     lists_changes: u64
     """0, or the number for the transaction's changes in the list."""
+    call_gas: i64
+    """0 for a transaction. For a call that must be short, the gas that it may use; its changes are reverted."""
+    is_system_call: u64
+    is_long: u64
+    """Not 0 if other threads of Python may run meanwhile."""
     access_list: ptr
     """(address, number of slots, slots) as words."""
     access_list_size: u64
     data_size: u64
-    call_gas: i64
-    """0 for a transaction. For a call that must be short, the gas that it may use; its changes are reverted."""
     status: u64
     gas_used: i64
     gas_used_before_refund: i64
     gas_left: i64
     state_gas_left: i64
     """The state gas at the end of the outermost frame."""
-    output: ptr
-    output_size: u64
-    logs_length: u64
 
 
 SLOT_JOURNALED: Final = 40

@@ -11,7 +11,6 @@ from typing import Final
 from evmesh.node.evm.native.compiler.intrinsics import (
     ask,
     copy_bytes,
-    inline,
     is_null,
     likely,
     load8,
@@ -25,6 +24,16 @@ from evmesh.node.evm.native.compiler.intrinsics import (
     unlikely,
 )
 from evmesh.node.evm.native.compiler.types import Struct, i64, ptr, u8, u64
+from evmesh.node.evm.native.runtime.objects import (
+    BYTES,
+    COUNT,
+    LIST_ITEMS,
+    TYPE,
+    Python,
+    in_python,
+    is_number,
+    none,
+)
 
 DEPTH_MAX: Final = 64
 NUMBER_BYTES_MAX: Final = 32
@@ -33,76 +42,6 @@ TARGET: Final = 0xFD
 ANY: Final = 0xFE
 LIST: Final = 0xFF
 """Types of values, as in node/primitives/records.py."""
-TYPE: Final = 8
-"""Where an object of CPython has its type, its number of items, and these (Include/cpython)."""
-COUNT: Final = 16
-BYTES: Final = 32
-LIST_ITEMS: Final = 24
-SUBCLASS_OF_INT: Final = 24
-"""The bit of a type's flags."""
-
-
-class Python(Struct):
-    """Objects and functions of the interpreter."""
-
-    bytes_type: u64
-    list_type: u64
-    tuple_type: u64
-    int_type: u64
-    tuple_items: u64
-    """Where a tuple has its items. Python 3.14 moved them."""
-    sixty_four: u64
-    plain_encode: ptr
-    plain_decode: ptr
-    plain_root: ptr
-    none: ptr
-    new_bytes: ptr
-    """PyBytes_FromStringAndSize"""
-    new_list: ptr
-    """PyList_New"""
-    set_item: ptr
-    """PyList_SetItem"""
-    new_tuple: ptr
-    """PyTuple_New"""
-    set_in_tuple: ptr
-    """PyTuple_SetItem"""
-    get_item: ptr
-    """PyDict_GetItemWithError"""
-    set_in_dict: ptr
-    """PyDict_SetItem"""
-    new_number: ptr
-    """PyLong_FromUnsignedLongLong"""
-    new_long_number: ptr
-    """_PyLong_FromByteArray"""
-    type_flags: ptr
-    """PyType_GetFlags"""
-    to_number: ptr
-    """PyLong_AsLongLongAndOverflow"""
-    low_bits: ptr
-    """PyLong_AsUnsignedLongLongMask"""
-    shift_right: ptr
-    """PyNumber_Rshift"""
-    keep: ptr
-    """Py_IncRef"""
-    release: ptr
-    """Py_DecRef"""
-    forget_error: ptr
-    """PyErr_Clear"""
-    call: ptr
-    """PyObject_CallOneArg"""
-    call_with: ptr
-    """PyObject_CallObject"""
-    room: ptr
-    room_end: ptr
-    """Memory for an encoding. The interpreter's lock protects it."""
-
-
-@inline
-def in_python(python: Python, function: ptr, argument: ptr) -> ptr:
-    """What a function of Python returns for the argument. Null if it raises an error."""
-    ask(python.forget_error, argument, 0, 0, 0)
-    return ptr(ask(python.call, function, u64(argument), 0, 0))
-
 
 # --- encoding: from the last byte to the first, so that each length is known when its prefix is written ---
 
@@ -112,7 +51,7 @@ def encode_rlp(state: ptr, item: ptr) -> ptr:
     python = Python(state + BYTES)
     start: ptr = write_item(python, item, python.room_end, 0)
     if likely(not is_null(start)):
-        return ptr(ask(python.new_bytes, start, python.room_end - start, 0, 0))
+        return ptr(ask(python.new_bytes, start, python.room_end - start))
     return in_python(python, python.plain_encode, item)
 
 
@@ -127,7 +66,7 @@ def write_item(python: Python, item: ptr, end: ptr, depth: u64) -> ptr:
         if count == 1 and load8(end - 1) < 0x80:
             return end - 1
         return write_length(end - count, count, 0x80)
-    if kind == python.tuple_type or kind == python.list_type:
+    if kind == python.tuple_type or kind == python.list_type or kind == python.log_type:
         if depth == DEPTH_MAX:
             return ptr(0)
         items: ptr = item + python.tuple_items
@@ -163,26 +102,26 @@ def write_number(python: Python, item: ptr, end: ptr) -> ptr:
     """Write a number without leading zeros. Returns where it starts, or null if it is none or negative."""
     kind: u64 = load64(item, TYPE)
     exact: bool = kind == python.int_type
-    if not exact and u64(ask(python.type_flags, ptr(kind), 0, 0, 0)) >> SUBCLASS_OF_INT & 1 == 0:
+    if not exact and not is_number(python, item):
         return ptr(0)
     overflow: ptr = scratch(8)
     start: ptr = end
     rest: ptr = item
-    value: i64 = ask(python.to_number, rest, u64(overflow), 0, 0)
+    value: i64 = ask(python.to_number, rest, u64(overflow))
     while unlikely(load32(overflow) == 1):
         if not exact or start - python.room < 32:  # a subclass could run Python when it is shifted
             return ptr(0)
         start = start - 8
-        store64(start, 0, swap_bytes(u64(ask(python.low_bits, rest, 0, 0, 0))))
-        shifted: ptr = ptr(ask(python.shift_right, rest, python.sixty_four, 0, 0))
+        store64(start, 0, swap_bytes(u64(ask(python.low_bits, rest))))
+        shifted: ptr = ptr(ask(python.shift_right, rest, python.sixty_four))
         if rest != item:
-            ask(python.release, rest, 0, 0, 0)
+            ask(python.release, rest)
         if is_null(shifted):
             return shifted
         rest = shifted
-        value = ask(python.to_number, rest, u64(overflow), 0, 0)
+        value = ask(python.to_number, rest, u64(overflow))
     if rest != item:
-        ask(python.release, rest, 0, 0, 0)
+        ask(python.release, rest)
     if load32(overflow) != 0 or value < 0 or start - python.room < 32:
         return ptr(0)
     number: u64 = u64(value)
@@ -259,13 +198,13 @@ def find_item(start: ptr, end: ptr, item: Item) -> bool:
 def read_item(python: Python, item: Item, depth: u64) -> ptr:
     """The object of an item, or null if it is not valid."""
     if item.is_list == 0:
-        return ptr(ask(python.new_bytes, item.start, item.end - item.start, 0, 0))
+        return ptr(ask(python.new_bytes, item.start, item.end - item.start))
     if depth == DEPTH_MAX:
         return ptr(0)
     count: u64 = count_items(item)
     if count >> 63 != 0:
         return ptr(0)
-    made: ptr = ptr(ask(python.new_list, ptr(count), 0, 0, 0))
+    made: ptr = ptr(ask(python.new_list, ptr(count)))
     if is_null(made):
         return made
     child = Item(scratch(24))
@@ -276,9 +215,9 @@ def read_item(python: Python, item: Item, depth: u64) -> ptr:
         start = child.end
         value: ptr = read_item(python, child, depth + 1)
         if is_null(value):
-            ask(python.release, made, 0, 0, 0)
+            ask(python.release, made)
             return value
-        ask(python.set_item, made, index, u64(value), 0)
+        ask(python.set_item, made, index, u64(value))
         index = index + 1
     return made
 
@@ -288,7 +227,7 @@ def split_rlp(state: ptr, arguments: ptr, count: u64) -> ptr:
     python = Python(state + BYTES)
     data: ptr = load_pointer(arguments)
     overflow: ptr = scratch(8)
-    most: i64 = ask(python.to_number, load_pointer(arguments, 8), u64(overflow), 0, 0)
+    most: i64 = ask(python.to_number, load_pointer(arguments, 8), u64(overflow))
     made: ptr = ptr(0)
     if count == 2 and load64(data, TYPE) == python.bytes_type:
         item = Item(scratch(24))
@@ -297,19 +236,17 @@ def split_rlp(state: ptr, arguments: ptr, count: u64) -> ptr:
         if find_item(start, end, item) and item.end == end and item.is_list == 1:
             items: u64 = count_items(item)
             if items <= u64(most):
-                made = ptr(ask(python.new_list, ptr(items), 0, 0, 0))
+                made = ptr(ask(python.new_list, ptr(items)))
             start = item.start
             index: u64 = 0
             while not is_null(made) and index < items:
                 find_item(start, end, item)
-                value: u64 = u64(ask(python.new_bytes, start, item.end - start, 0, 0))
-                ask(python.set_item, made, index, value, 0)
+                value: u64 = u64(ask(python.new_bytes, start, item.end - start))
+                ask(python.set_item, made, index, value)
                 start = item.end
                 index = index + 1
     if is_null(made):
-        ask(python.forget_error, data, 0, 0, 0)
-        ask(python.keep, python.none, 0, 0, 0)
-        return python.none
+        return none(python)
     return made
 
 
@@ -342,14 +279,12 @@ def read_record(state: ptr, arguments: ptr, count: u64) -> ptr:
             made: ptr = read_values(python, item, types + BYTES, load64(types, COUNT))
             if likely(not is_null(made)):
                 return made
-    ask(python.forget_error, data, 0, 0, 0)
-    ask(python.keep, python.none, 0, 0, 0)
-    return python.none
+    return none(python)
 
 
 def read_values(python: Python, item: Item, types: ptr, count: u64) -> ptr:
     """A tuple with the values of a list, or null if their number or a type is another."""
-    made: ptr = ptr(ask(python.new_tuple, ptr(count), 0, 0, 0))
+    made: ptr = ptr(ask(python.new_tuple, ptr(count)))
     if is_null(made):
         return made
     child = Item(scratch(24))
@@ -360,13 +295,13 @@ def read_values(python: Python, item: Item, types: ptr, count: u64) -> ptr:
         if find_item(start, item.end, child):
             value = read_value(python, child, u64(load8(types, index)))
         if is_null(value):
-            ask(python.release, made, 0, 0, 0)
+            ask(python.release, made)
             return value
-        ask(python.set_in_tuple, made, index, u64(value), 0)
+        ask(python.set_in_tuple, made, index, u64(value))
         start = child.end
         index = index + 1
     if start != item.end:
-        ask(python.release, made, 0, 0, 0)
+        ask(python.release, made)
         return ptr(0)
     return made
 
@@ -385,7 +320,7 @@ def read_value(python: Python, item: Item, kind: u64) -> ptr:
         while item.start != item.end:
             number = number << 8 | u64(load8(item.start))
             item.start = item.start + 1
-        return ptr(ask(python.new_number, ptr(number), 0, 0, 0))
+        return ptr(ask(python.new_number, ptr(number)))
     if (kind < TARGET and size != kind - STRING) or (kind == TARGET and size != 0 and size != 20):
         return ptr(0)
     return read_item(python, item, 1)

@@ -17,7 +17,7 @@ from evmesh.node.evm.native.compiler.intrinsics import (
     scratch,
 )
 from evmesh.node.evm.native.compiler.types import Struct, ptr, u64
-from evmesh.node.evm.native.runtime.rlp_objects import BYTES, Python
+from evmesh.node.evm.native.runtime.objects import BYTES, Python
 
 REFERENCE_BYTES: Final = 33
 
@@ -80,15 +80,15 @@ class Nodes(Struct):
 def node_of(nodes: Nodes, name: ptr) -> ptr:
     """The object with the node that has this hash, which the caller must release. Null after an error."""
     python = Python(nodes.python)
-    key: ptr = ptr(ask(python.new_bytes, name, 32, 0, 0))
+    key: ptr = ptr(ask(python.new_bytes, name, 32))
     if is_null(key):
         return key
-    found: ptr = ptr(ask(python.get_item, nodes.known, u64(key), 0, 0))
+    found: ptr = ptr(ask(python.get_item, nodes.known, u64(key)))
     if likely(not is_null(found)):
-        ask(python.keep, found, 0, 0, 0)
+        ask(python.keep, found)
     else:
-        found = ptr(ask(python.call, nodes.read, u64(key), 0, 0))
-    ask(python.release, key, 0, 0, 0)
+        found = ptr(ask(python.call, nodes.read, u64(key)))
+    ask(python.release, key)
     return found
 
 
@@ -116,8 +116,8 @@ def find_value(state: ptr, arguments: ptr, count: u64) -> ptr:
             item = second
             if depth == 64:  # a leaf
                 value: ptr = second + string_head(second)
-                made: ptr = ptr(ask(python.new_bytes, value, end - value, 0, 0))
-                ask(python.release, holder, 0, 0, 0)
+                made: ptr = ptr(ask(python.new_bytes, value, end - value))
+                ask(python.release, holder)
                 return made
         else:
             index: u64 = nibble_of(key, depth)
@@ -131,13 +131,13 @@ def find_value(state: ptr, arguments: ptr, count: u64) -> ptr:
             node = item
         else:
             below: ptr = node_of(nodes, item + 1)
-            ask(python.release, holder, 0, 0, 0)
+            ask(python.release, holder)
             holder = below
             node = holder + BYTES
     if is_null(holder):
         return holder
-    ask(python.release, holder, 0, 0, 0)
-    ask(python.keep, python.none, 0, 0, 0)
+    ask(python.release, holder)
+    ask(python.keep, python.none)
     return python.none
 
 

@@ -22,7 +22,8 @@ from evmesh.node.evm.native.compiler.intrinsics import (
 )
 from evmesh.node.evm.native.compiler.types import Struct, ptr, u8, u64
 from evmesh.node.evm.native.runtime.keccak import keccak256
-from evmesh.node.evm.native.runtime.rlp_objects import BYTES, COUNT, LIST_ITEMS, Python, write_length
+from evmesh.node.evm.native.runtime.objects import BYTES, COUNT, LIST_ITEMS, Python
+from evmesh.node.evm.native.runtime.rlp_objects import write_length
 from evmesh.node.evm.native.runtime.trie_nodes import (
     REFERENCE_BYTES,
     Nodes,
@@ -77,8 +78,8 @@ def update_trie(state: ptr, arguments: ptr, count: u64) -> ptr:
     if status == FAILED:
         return ptr(0)
     if status == DONE and load8(reference) == 0xA0:
-        return ptr(ask(python.new_bytes, reference + 1, 32, 0, 0))
-    ask(python.keep, python.none, 0, 0, 0)
+        return ptr(ask(python.new_bytes, reference + 1, 32))
+    ask(python.keep, python.none)
     return python.none
 
 
@@ -112,7 +113,7 @@ def change_node(update: Update, depth: u64, first: u64, end: u64, reference: ptr
         status = change_leaf(update, node, depth, first, end, reference)
     else:
         status = change_in_python(update, reference, REFERENCE_BYTES, depth, first, end, reference)
-    ask(Python(update.python).release, holder, 0, 0, 0)
+    ask(Python(update.python).release, holder)
     return status
 
 
@@ -349,33 +350,33 @@ def add_node(update: Update, node: ptr, reference: ptr) -> u64:
         return u64(DONE)
     store8(reference, 0, 0xA0)
     copy_bytes(reference + 1, digest, 32)
-    name: ptr = ptr(ask(python.new_bytes, digest, 32, 0, 0))
-    content: ptr = ptr(ask(python.new_bytes, node, size, 0, 0))
-    if is_null(name) or is_null(content) or ask(python.set_in_dict, update.made, u64(name), u64(content), 0) != 0:
+    name: ptr = ptr(ask(python.new_bytes, digest, 32))
+    content: ptr = ptr(ask(python.new_bytes, node, size))
+    if is_null(name) or is_null(content) or ask(python.set_in_dict, update.made, u64(name), u64(content)) != 0:
         return u64(FAILED)
-    ask(python.release, name, 0, 0, 0)
-    ask(python.release, content, 0, 0, 0)
+    ask(python.release, name)
+    ask(python.release, content)
     return u64(DONE)
 
 
 def change_in_python(update: Update, item: ptr, size: u64, depth: u64, first: u64, end: u64, reference: ptr) -> u64:
     """Let ``other`` make the changes below an item."""
     python = Python(update.python)
-    given: ptr = ptr(ask(python.new_tuple, ptr(u64(4)), 0, 0, 0))
+    given: ptr = ptr(ask(python.new_tuple, ptr(u64(4))))
     if is_null(given):
         return u64(FAILED)
-    ask(python.set_in_tuple, given, 0, u64(ask(python.new_bytes, item, size, 0, 0)), 0)
-    ask(python.set_in_tuple, given, 1, u64(ask(python.new_number, ptr(depth), 0, 0, 0)), 0)
-    ask(python.set_in_tuple, given, 2, u64(ask(python.new_number, ptr(first), 0, 0, 0)), 0)
-    ask(python.set_in_tuple, given, 3, u64(ask(python.new_number, ptr(end), 0, 0, 0)), 0)
-    found: ptr = ptr(ask(python.call_with, update.other, u64(given), 0, 0))
-    ask(python.release, given, 0, 0, 0)
+    ask(python.set_in_tuple, given, 0, u64(ask(python.new_bytes, item, size)))
+    ask(python.set_in_tuple, given, 1, u64(ask(python.new_number, ptr(depth))))
+    ask(python.set_in_tuple, given, 2, u64(ask(python.new_number, ptr(first))))
+    ask(python.set_in_tuple, given, 3, u64(ask(python.new_number, ptr(end))))
+    found: ptr = ptr(ask(python.call_with, update.other, u64(given)))
+    ask(python.release, given)
     if is_null(found):
         return u64(FAILED)
     length: u64 = load64(found, COUNT)
     if length <= REFERENCE_BYTES:
         copy_bytes(reference, found + BYTES, length)
-    ask(python.release, found, 0, 0, 0)
+    ask(python.release, found)
     if length == REFERENCE_BYTES or length == 1:
         return u64(DONE)
     return u64(REFUSED)

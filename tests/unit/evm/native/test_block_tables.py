@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import dataclasses
+import gc
+import sys
 from random import Random
 from typing import Any
 
@@ -321,3 +323,17 @@ def test_a_block_whose_state_is_not_there_gives_its_tables_back(
                 world.apply(block, native_machine)
     assert len(native_machine._idle) == idle
     assert world.apply(block, native_machine) == expected
+
+
+def test_results_and_logs_leave_nothing_in_memory(native_machine: NativeMachine) -> None:
+    nonces, world = Nonces(), World(ALLOC, osaka.SPEC)
+    block = world.build([nonces.call(0, to) for to in (PROBE, FAILING) * 50]).block
+
+    def allocated_after(blocks: int) -> int:
+        for _ in range(blocks):
+            assert len(world.apply(block, native_machine).receipts[0].logs) == 1
+        gc.collect()
+        return sys.getallocatedblocks()
+
+    before = allocated_after(3)
+    assert allocated_after(40) - before < 1000  # each leak would be 2000

@@ -12,10 +12,12 @@ from typing import Any
 
 import pytest
 
+from evmesh.node.crypto import secp256k1
 from evmesh.node.evm.native import object_file, object_functions
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.records import ANY, LIST, STRING, TARGET, Record
 from evmesh.node.trie.ordered_root import root_in_python
+from evmesh.node.types.receipts import Log, bloom_in_python
 from tests.unit.evm.native.compiling import needs_llvm
 
 pytestmark = [needs_llvm, pytest.mark.skipif(not object_functions.layout_is_known(), reason="another kind of Python")]
@@ -186,3 +188,43 @@ def test_nothing_is_left_in_memory() -> None:
         assert read(good, bytes((ANY, 32, ANY))) is read(good, b"") is None
     assert sys.getallocatedblocks() - before < 2500  # each leak would be 5000
     assert [sys.getrefcount(part) for part in (item, item[1])] == counts
+
+
+def test_bloom_filters_and_encodings_of_logs() -> None:
+    chance = random.Random(5)
+    for _ in range(300):
+        logs = tuple(
+            Log(chance.randbytes(20), tuple(chance.randbytes(32) for _ in range(chance.randrange(5))), b"data")
+            for _ in range(chance.randrange(6))
+        )
+        assert compiled().logs_bloom(logs) == compiled().logs_bloom(iter(logs)) == bloom_in_python(logs)
+        assert compiled().encode(logs) == rlp.encode_plainly(logs)
+
+
+@pytest.mark.parametrize("log", [None, (b"a", (), b""), Log(b"a", [b"b"], b""), Log(b"a", (7,), b""), Log(7, (), b"")])
+def test_bloom_filters_of_other_objects_are_left_to_python(log: Any) -> None:
+    try:
+        expected = bloom_in_python((log,))
+    except (AttributeError, TypeError) as error:
+        with pytest.raises(type(error)):
+            compiled().logs_bloom((log,))
+    else:
+        assert compiled().logs_bloom((log,)) == expected
+
+
+def test_signers_are_those_that_the_binding_recovers() -> None:
+    chance = random.Random(6)
+    edges = (-1, 0, 1, 2, secp256k1.ORDER - 1, secp256k1.ORDER, 2**256 - 1, 2**256)
+    found = []
+    for _ in range(1500):
+        digest = chance.randbytes(chance.choice((32,) * 8 + (0, 31, 33)))
+        parity = chance.choice((0, 1) * 6 + (-1, 2, 3, 27, 2**32, 2**64))
+        r, s = (chance.choice(edges) if chance.random() < 0.25 else chance.getrandbits(256) for _ in "rs")
+        try:
+            expected = secp256k1.address_of(secp256k1.recover(digest, parity, r, s))
+        except secp256k1.SignatureError:
+            expected = None
+        assert compiled().recover_signer(digest, parity, r, s) == expected
+        found.append(expected)
+    assert 200 < found.count(None) < 1300
+    assert compiled().recover_signer(bytes(32), 0, "1", None) is None
