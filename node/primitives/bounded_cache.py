@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from itertools import islice
 from typing import Any, Generic, TypeVar
 
@@ -39,6 +39,11 @@ class BoundedCache(Generic[K, V]):
             if value is not None:
                 self.put(key, value)
         return value
+
+    def unknown(self, keys: Iterable[K]) -> list[K]:
+        """Those of the keys that have no entry. This does not count as a use of the others."""
+        young, old = self._young, self._old
+        return [key for key in keys if key not in young and key not in old]
 
     @property
     def recent(self) -> dict[K, V]:

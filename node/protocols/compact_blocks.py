@@ -168,7 +168,7 @@ class CompactBlocks:
     def _complete(self, compact: _Compact) -> None:
         pool = self._pool.by_short_hash(ID_BYTES)
         found = [pool.get(short) for short in compact.ids]
-        if None not in found:
+        if all(found):
             self._deliver(compact, found)
         elif self._scope is not None and not self._scope.closing and compact.peer not in self._asking:
             self._asking[compact.peer] = None

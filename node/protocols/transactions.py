@@ -15,7 +15,7 @@ Blob transactions are large. They are only announced, and a node that fetches on
 from __future__ import annotations
 
 import asyncio
-from collections import OrderedDict
+import struct
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final
 
@@ -27,13 +27,14 @@ from evmesh.node.p2p.identity import NodeId, short
 from evmesh.node.p2p.rate_limit import Rate, TokenBucket
 from evmesh.node.p2p.switch import Switch
 from evmesh.node.p2p.verdict import ACCEPT, IGNORE, REJECT, Verdict
+from evmesh.node.primitives.bounded_cache import BoundedCache
 from evmesh.node.primitives.scalars import Hash32
 from evmesh.node.runtime.runtime import Runtime
 from evmesh.node.runtime.task_scope import TaskScope
 from evmesh.node.state.pinned import NotHere
 from evmesh.node.telemetry.logs import Log
 from evmesh.node.txpool.pool import TxPool
-from evmesh.node.txpool.rejection import PoolCode, PoolRejected
+from evmesh.node.txpool.rejection import PoolRejected
 from evmesh.node.types.blobs import InvalidSidecar, Sidecar, decode_wrapped, encode_wrapped
 from evmesh.node.types.invalid import InvalidTransaction
 from evmesh.node.types.transactions import BLOB, Transaction, decode
@@ -69,10 +70,8 @@ SEEN_MS: Final = 30_000
 """A known hash is not fetched again for this time, even if a block has removed the transaction from the pool."""
 KNOWN_PER_PEER_MAX: Final = 4096
 OUTGOING_MAX: Final = 16_384
-READ_IN_PLACE_MAX: Final = 20
-"""A worker decodes larger batches and recovers the senders (100 µs for each transaction)."""
 ADDED_AT_ONCE_MAX: Final = 32
-"""After so many transactions other tasks of the event loop can run."""
+"""After so many transactions (100 µs each, most of it for the sender) other tasks of the event loop can run."""
 FETCHES: Final = FetchBounds(keys_max=32_768, keys_per_peer_max=16_384, asked_per_peer_max=512, answer_ms=1500)
 SERVED_BYTES: Final = Rate(4 * 1024 * 1024, 16 * 1024 * 1024)
 """The rate limit for what one peer fetches."""
@@ -83,21 +82,14 @@ NOTED: Final = IGNORE("")
 
 
 class _PeerState:
-    """What a peer's pool has, and what to send to it."""
+    """What a peer's pool has, and what to announce to it with the next batch."""
 
-    __slots__ = ("known", "late", "later", "served", "soon")
+    __slots__ = ("known", "served", "soon")
 
     def __init__(self, now_ms: int) -> None:
-        self.known: OrderedDict[Hash32, None] = OrderedDict()
+        self.known: BoundedCache[Hash32, bool] = BoundedCache(KNOWN_PER_PEER_MAX)
         self.soon: dict[Hash32, None] = {}
-        self.late: dict[Hash32, None] = {}
-        self.later: dict[Hash32, None] = {}  # added since the last late announcements
         self.served = TokenBucket(SERVED_BYTES, now_ms)
-
-    def knows(self, tx_hash: Hash32) -> None:
-        self.known[tx_hash] = None
-        if len(self.known) > KNOWN_PER_PEER_MAX:
-            self.known.popitem(last=False)
 
 
 class TransactionExchange:
@@ -124,10 +116,11 @@ class TransactionExchange:
         self._log = log
         self._peers: dict[NodeId, _PeerState] = {}
         self._missing = FetchTable(FETCHES)
-        self._seen: OrderedDict[Hash32, int] = OrderedDict()  # hash -> when, oldest first
+        self._seen: BoundedCache[Hash32, int] = BoundedCache(SEEN_MAX)  # hash -> when
+        self._added: list[Hash32] = []  # since the last late announcements
         self._outgoing: dict[Hash32, Transaction] = {}
         self._outgoing_bytes = 0
-        self._source: NodeId | None = None  # the peer whose transaction is being added
+        self._from_peer = False  # whether the transaction that is being added has come from a peer
         self._work = asyncio.Event()
         self._full = asyncio.Event()
         pool.on_added.append(self._on_added)
@@ -148,32 +141,33 @@ class TransactionExchange:
         """The latest decision went back to an earlier point or dropped transactions: the peers do not have them now."""
         self._undone_by = 0 if self._decided is None else self._decided()
         for peer in self._peers.values():
-            peer.known.clear()
+            peer.known = BoundedCache(KNOWN_PER_PEER_MAX)
 
     # --- what happens here ---
 
     def _on_added(self, tx: Transaction, local: bool) -> None:
-        tx_hash, source = tx.hash, self._source
-        if source is None:
-            self._missing.got(tx_hash)
-            self._note_seen(tx_hash)
-        if tx.type == BLOB:
-            local = False  # announced, not sent
-        if local and len(self._outgoing) < OUTGOING_MAX:  # if there are more, the repeated announcements are enough
+        if self._from_peer or not self._peers:  # a new peer is told of the whole pool
+            return
+        tx_hash = tx.hash
+        self._missing.got(tx_hash)
+        self._seen.put(tx_hash, self._runtime.clock.monotonic_ms())
+        if not local or tx.type == BLOB:
+            self._plan_announcements([tx_hash], self._peers.values())
+        elif len(self._outgoing) < OUTGOING_MAX:  # if there are more, the repeated announcements are enough
+            self._plan_announcements([tx_hash], ())
             self._outgoing[tx_hash] = tx
             self._outgoing_bytes += len(tx.encode())
             self._work.set()
-        for node_id, peer in self._peers.items():
-            if node_id == source or tx_hash in peer.known:
-                continue
-            announced = peer.later
-            if not local and (source is None or not self._switch.reaches(source, node_id)):
-                announced = peer.soon
+            if self._outgoing_bytes >= BATCH_BYTES:
+                self._full.set()
+
+    def _plan_announcements(self, hashes: list[Hash32], soon: Iterable[_PeerState]) -> None:
+        """Announce new transactions to some peers soon, and late to all that have not shown that they have them."""
+        self._added += hashes[: OUTGOING_MAX - len(self._added)]
+        for peer in soon:
+            if len(peer.soon) + len(hashes) <= OUTGOING_MAX:
+                peer.soon.update(dict.fromkeys(hashes))
                 self._work.set()
-            if len(announced) < OUTGOING_MAX:
-                announced[tx_hash] = None
-        if self._outgoing_bytes >= BATCH_BYTES:
-            self._full.set()
 
     def _on_peer_up(self, node_id: NodeId) -> None:
         peer = self._peers[node_id] = _PeerState(self._runtime.clock.monotonic_ms())
@@ -185,17 +179,11 @@ class TransactionExchange:
         self._peers.pop(node_id, None)
         self._missing.drop_peer(node_id)
 
-    def _note_seen(self, tx_hash: Hash32) -> None:
-        self._seen.pop(tx_hash, None)
-        self._seen[tx_hash] = self._runtime.clock.monotonic_ms()
-        if len(self._seen) > SEEN_MAX:
-            self._seen.popitem(last=False)
-
-    def _is_known(self, tx_hash: Hash32) -> bool:
-        if tx_hash in self._pool:
-            return True
-        seen_ms = self._seen.get(tx_hash)
-        return seen_ms is not None and seen_ms + self._seen_kept_ms > self._runtime.clock.monotonic_ms()
+    def _unknown(self, hashes: Iterable[Hash32]) -> list[Hash32]:
+        """Those that are not in the pool and were not seen recently."""
+        seen, since_ms = self._seen.get, self._runtime.clock.monotonic_ms() - self._seen_kept_ms
+        absent = self._pool.unknown(hashes)
+        return [tx_hash for tx_hash in absent if (seen_ms := seen(tx_hash)) is None or seen_ms <= since_ms]
 
     # --- sending ---
 
@@ -216,8 +204,9 @@ class TransactionExchange:
             next_ms = clock.monotonic_ms() + self._between_ms
             self._push()
             for node_id, peer in self._peers.items():
-                self._announce(node_id, peer, peer.soon)
-                peer.soon = {}
+                if peer.soon:
+                    self._announce(node_id, peer, peer.soon)
+                    peer.soon = {}
 
     def _push(self) -> None:
         outgoing, self._outgoing, self._outgoing_bytes = self._outgoing, {}, 0
@@ -225,25 +214,27 @@ class TransactionExchange:
             return
         for_all = _batches(tx.encode() for tx in outgoing.values())
         for node_id, peer in self._peers.items():
-            unknown = [tx.encode() for tx_hash, tx in outgoing.items() if tx_hash not in peer.known]
-            for batch in for_all if len(unknown) == len(outgoing) else _batches(unknown):
+            unknown, batches = peer.known.unknown(outgoing), for_all
+            if len(unknown) < len(outgoing):
+                batches = _batches(outgoing[tx_hash].encode() for tx_hash in unknown)
+            for batch in batches:
                 self._switch.send(node_id, BATCH, self._stamp() + batch)
 
     def _stamp(self) -> bytes:
         return b"" if self._decided is None else self._decided().to_bytes(STAMP_BYTES, "big")
 
     def _announce(self, node_id: NodeId, peer: _PeerState, hashes: Iterable[Hash32]) -> None:
-        fresh = [tx_hash for tx_hash in hashes if tx_hash not in peer.known and tx_hash in self._pool]
+        fresh = peer.known.unknown(self._pool.known(hashes))
         for start in range(0, len(fresh), HASHES_MAX):
             self._switch.send(node_id, HASHES, b"".join(fresh[start : start + HASHES_MAX]))
 
     async def _repair_loop(self) -> None:
         while True:
+            late, self._added = self._added, []
             await asyncio.sleep(self._late_ms / 1000)
-            for node_id, peer in self._peers.items():
-                if peer.late:
-                    self._announce(node_id, peer, peer.late)
-                peer.late, peer.later = peer.later, {}
+            if late := self._pool.known(late):
+                for node_id, peer in self._peers.items():
+                    self._announce(node_id, peer, late)
             self._missing.overdue(self._runtime.clock.monotonic_ms())
             for node_id in self._missing.waiting():
                 self._ask(node_id)
@@ -268,10 +259,9 @@ class TransactionExchange:
         peer = self._peers.get(node_id)
         if peer is None:
             return IGNORE("peer is gone")
-        for tx_hash in hashes:
-            peer.knows(tx_hash)
-            if not self._is_known(tx_hash):
-                self._missing.add(tx_hash, node_id)
+        peer.known.put_all(dict.fromkeys(hashes, True))
+        for tx_hash in self._unknown(hashes):
+            self._missing.add(tx_hash, node_id)
         self._ask(node_id)
         return NOTED
 
@@ -303,7 +293,7 @@ class TransactionExchange:
         except InvalidSidecar as error:
             return REJECT(f"no blob transaction: {error}")
         tx_hash = keccak256(raw)
-        if tx_hash not in self._missing or self._is_known(tx_hash):
+        if tx_hash not in self._missing or not self._unknown([tx_hash]):
             return IGNORE("nobody asked for it")
         self._missing.got(tx_hash)
         tx = _read([raw])[0]
@@ -311,14 +301,8 @@ class TransactionExchange:
             return REJECT(f"no valid transaction: {tx}")
         if not await self._runtime.workers.run(sidecar.holds):
             return REJECT(f"transaction 0x{tx_hash.hex()}: the proofs of its blobs do not hold")
-        self._note_seen(tx_hash)
-        try:
-            self._add(node_id, tx, sidecar)
-        except PoolRejected as rejected:
-            if rejected.permanent:
-                return REJECT(f"transaction 0x{tx_hash.hex()}: {rejected.message}")
-            return IGNORE(f"transaction not taken: {rejected.message}")
-        return ACCEPT
+        self._seen.put(tx_hash, self._runtime.clock.monotonic_ms())
+        return _worst(self._add(node_id, [tx], sidecar))
 
     async def _on_batch(self, node_id: NodeId, payload: bytes) -> Verdict:
         """Each transaction is checked by itself. The verdict for the batch is that for the worst one."""
@@ -329,55 +313,68 @@ class TransactionExchange:
         items = _split_batch(payload)
         if items is None:
             return REJECT("not a batch of transactions")
+        by_hash = dict(zip(map(keccak256, items), items, strict=True))
+        if self._missing:
+            for tx_hash in by_hash:
+                self._missing.got(tx_hash)
         peer = self._peers.get(node_id)
-        fresh: list[bytes] = []
-        for raw in items:
-            tx_hash = keccak256(raw)
-            self._missing.got(tx_hash)
-            if peer is not None:
-                peer.knows(tx_hash)
-            if not self._is_known(tx_hash):
-                self._note_seen(tx_hash)  # now, so that it is not fetched while a worker reads it
-                fresh.append(raw)
-        if len(fresh) > READ_IN_PLACE_MAX:
-            read = await self._runtime.workers.run(_read, fresh)
-        else:
-            read = _read(fresh)
-        lie: Verdict | None = None
-        added = 0
-        for index, tx in enumerate(read):
-            if index and index % ADDED_AT_ONCE_MAX == 0:
+        if peer is not None:
+            peer.known.put_all(dict.fromkeys(by_hash, True))
+        fresh = self._unknown(by_hash)
+        # all at once, so that none of them is fetched during a pause
+        self._seen.put_all(dict.fromkeys(fresh, self._runtime.clock.monotonic_ms()))
+        verdicts: list[Verdict] = []
+        undone_by = self._undone_by
+        for start in range(0, len(fresh), ADDED_AT_ONCE_MAX):
+            if start:
                 await asyncio.sleep(0)
-            if isinstance(tx, InvalidTransaction):
-                lie = lie or REJECT(f"no valid transaction: {tx}")
-                continue
-            try:
-                self._add(node_id, tx)
-                added += 1
-            except PoolRejected as rejected:
-                if rejected.permanent:
-                    lie = lie or REJECT(f"transaction 0x{tx.hash.hex()}: {rejected.message}")
-                else:
-                    self._log.debug("transaction not taken", hash=tx.hash, peer=short(node_id), why=rejected.message)
+                if self._undone_by != undone_by:
+                    break
+            some = [by_hash[tx_hash] for tx_hash in fresh[start : start + ADDED_AT_ONCE_MAX]]
+            verdicts += self._add(node_id, _read(some))
         self._ask(node_id)
-        if lie is not None:
-            return lie
-        return ACCEPT if added else IGNORE("nothing new")
+        return _worst(verdicts)
 
-    def _add(self, node_id: NodeId, tx: Transaction, sidecar: Sidecar | None = None) -> None:
-        """Nothing else runs between this call and ``_on_added``, so ``_source`` is correct there."""
-        self._source = node_id
-        try:
-            self._pool.add(tx, False, sidecar)
-        except NotHere:
-            # its sender's node has read the account before it took the transaction, so this hardly ever happens
-            raise PoolRejected(PoolCode.NO_HEAD, "its sender's account is not here yet") from None
-        finally:
-            self._source = None
+    def _add(
+        self, node_id: NodeId, read: Iterable[Transaction | InvalidTransaction], sidecar: Sidecar | None = None
+    ) -> list[Verdict]:
+        """Add a peer's transactions to the pool. Returns REJECT for each invalid one, and ACCEPT if any was added."""
+        added: list[Hash32] = []
+        verdicts: list[Verdict] = []
+        for tx in read:
+            if isinstance(tx, InvalidTransaction):
+                verdicts.append(REJECT(f"no valid transaction: {tx}"))
+                continue
+            self._from_peer = True
+            try:
+                self._pool.add(tx, False, sidecar)
+                added.append(tx.hash)
+            except (PoolRejected, NotHere) as problem:
+                # NotHere is rare, because the node that took the transaction first has read its sender's account
+                if isinstance(problem, PoolRejected) and problem.permanent:
+                    verdicts.append(REJECT(f"transaction 0x{tx.hash.hex()}: {problem.message}"))
+                else:
+                    self._log.debug("transaction not taken", hash=tx.hash, peer=short(node_id), why=str(problem))
+            finally:
+                self._from_peer = False
+        if added:
+            verdicts.append(ACCEPT)
+            reaches = self._switch.reaches
+            unreached = [
+                peer for other, peer in self._peers.items() if other != node_id and not reaches(node_id, other)
+            ]
+            self._plan_announcements(added, unreached)
+        return verdicts
+
+
+def _worst(verdicts: list[Verdict]) -> Verdict:
+    """The verdict for a message, from those for its transactions."""
+    rejections = (verdict for verdict in verdicts if verdict is not ACCEPT)
+    return next(rejections, ACCEPT if verdicts else IGNORE("nothing new"))
 
 
 def _read(items: Sequence[bytes]) -> list[Transaction | InvalidTransaction]:
-    """Decode transactions and recover their senders. Runs in a worker."""
+    """Decode transactions and recover their senders."""
     read: list[Transaction | InvalidTransaction] = []
     for raw in items:
         try:
@@ -432,4 +429,4 @@ def _split_hashes(payload: bytes, count_max: int) -> list[Hash32] | None:
     count, rest = divmod(len(payload), 32)
     if rest or not 0 < count <= count_max:
         return None
-    return [Hash32(payload[start : start + 32]) for start in range(0, len(payload), 32)]
+    return [tx_hash for (tx_hash,) in struct.iter_unpack("32s", payload)]

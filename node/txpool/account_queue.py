@@ -64,6 +64,8 @@ class AccountQueue:
         An executable transaction with the same nonce is not counted: the new one replaces it.
         """
         balance, spent = self.account.balance, self._executable_cost
+        if balance >= spent + cost:
+            return
         if balance < cost:
             raise insufficient_funds(balance, None, "tx cost", cost)
         replaced = self._by_nonce[nonce].cost if self.is_executable(nonce) else 0
@@ -139,7 +141,7 @@ class AccountQueue:
     def _extend(self) -> None:
         balance = self.account.balance
         while True:
-            entry = self._by_nonce.get(self.next_nonce)
+            entry = self._by_nonce.get(self.account.nonce + self.executable_count)
             if entry is None or self._executable_cost + entry.cost > balance:
                 return
             self.executable_count += 1

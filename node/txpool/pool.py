@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from itertools import filterfalse
 
 from evmesh.node.crypto.hashes import EMPTY_KECCAK
 from evmesh.node.evm.addresses import delegation_target
@@ -98,6 +99,14 @@ class TxPool:
         entry = self._by_hash.get(Hash32(transaction_hash))
         return None if entry is None else entry.tx
 
+    def known(self, hashes: Iterable[Hash32]) -> list[Hash32]:
+        """Those of the hashes whose transactions are in the pool."""
+        return list(filter(self._by_hash.__contains__, hashes))
+
+    def unknown(self, hashes: Iterable[Hash32]) -> list[Hash32]:
+        """Those of the hashes whose transactions are not in the pool."""
+        return list(filterfalse(self._by_hash.__contains__, hashes))
+
     def by_short_hash(self, size: int) -> dict[bytes, Transaction]:
         """All transactions by the first ``size`` bytes of their hashes."""
         return {transaction_hash[:size]: entry.tx for transaction_hash, entry in self._by_hash.items()}
@@ -176,18 +185,12 @@ class TxPool:
         queue.check_funds(tx.nonce, cost)
         if self._config.delegated_slots_max and (account.delegated or sender in self._authorizations):
             check_in_flight(tx.nonce, queue, self._config.delegated_slots_max)
-        authorities = authorities_of(tx) if tx.type == SET_CODE else ()
-        check_authorities(authorities, self._queues)
-        entry = PooledTransaction(
-            tx=tx,
-            sender=sender,
-            cost=cost,
-            size=len(tx.encode()) + (sidecar.size if sidecar else 0),
-            arrival=self._arrivals,
-            head=self._heads,
-            sidecar=sidecar,
-            authorities=authorities,
-        )
+        authorities: tuple[Address, ...] = ()
+        if tx.type == SET_CODE:
+            authorities = authorities_of(tx)
+            check_authorities(authorities, self._queues)
+        size = len(tx.encode()) + (sidecar.size if sidecar else 0)
+        entry = PooledTransaction(tx, sender, cost, size, self._arrivals, self._heads, sidecar, authorities)
         self._admit(entry, queue, local)
         self._arrivals += 1
         for listener in self.on_added:
@@ -252,7 +255,8 @@ class TxPool:
             self._remove_from_index(old)
         self._by_hash[entry.tx.hash] = entry
         self._bytes += entry.size
-        self._authorizations.add(entry)
+        if entry.authorities:
+            self._authorizations.add(entry)
         if self._eviction is not None:
             # the keys of other transactions can only have grown: EvictionOrder corrects these when it pops them
             self._eviction.add(entry)
@@ -261,7 +265,7 @@ class TxPool:
         config = self._config
         if len(queue) >= config.sender_slots_max:
             raise PoolRejected(PoolCode.ACCOUNT_LIMIT, f"account limit exceeded: {config.sender_slots_max}")
-        if not queue.would_execute(entry) and queue.queued_count >= config.sender_gapped_max:
+        if queue.queued_count >= config.sender_gapped_max and not queue.would_execute(entry):
             raise PoolRejected(
                 PoolCode.ACCOUNT_LIMIT, f"account limit exceeded: {config.sender_gapped_max} not executable"
             )
@@ -303,7 +307,8 @@ class TxPool:
     def _remove_from_index(self, entry: PooledTransaction) -> None:
         del self._by_hash[entry.tx.hash]
         self._bytes -= entry.size
-        self._authorizations.remove(entry)
+        if entry.authorities:
+            self._authorizations.remove(entry)
 
     # --- a new head ---
 
@@ -340,7 +345,7 @@ class TxPool:
         self._next = next_block
         self._heads += 1
         self._eviction = None
-        for address in list(self._queues) if changed is None else [*included_senders, *dict.fromkeys(changed)]:
+        for address in list(self._queues) if changed is None else included_senders | dict.fromkeys(changed):
             if address in self._queues:
                 self._update_sender(address)
         for tx_hash in included_hashes:

@@ -141,14 +141,18 @@ def test_all_nodes_hand_in_at_once(pools: Pools) -> None:
     assert sum(count for _, _, count in pools.batches()) == 3 * 600
 
 
-def test_what_a_worker_still_reads_is_not_fetched(pools: Pools) -> None:
+def test_the_rest_of_a_batch_is_not_fetched_during_a_pause(pools: Pools) -> None:
     pools.mesh("a", "b", "c")
-    pools.world.members["a"].runtime.workers.cost_ms = 3000
-    txs = transfers(0, 40)
-    pools.hand_in("b", *txs)
-    pools.world.until(lambda: pools.all_have(*txs), 5000)
-    assert any((source, to, topic) == ("c", "a", HASHES) for source, to, topic, _ in pools.sent)
-    assert all(topic != WANTED for _, _, topic, _ in pools.sent)
+    exchange, txs = pools.exchanges["a"], transfers(0, transactions.ADDED_AT_ONCE_MAX + 8)
+    b, c = (pools.world.members[name].switch.node_id for name in "bc")
+    batch = exchange._on_batch(b, msgpack.packb([tx.encode() for tx in txs]))
+    batch.send(None)  # runs until the first pause
+    assert len(pools.pools["a"]) == transactions.ADDED_AT_ONCE_MAX
+    for rest in (exchange._on_hashes(c, txs[-1].hash), batch):
+        with pytest.raises(StopIteration):
+            rest.send(None)
+        assert not exchange._missing
+    assert len(pools.pools["a"]) == len(txs)
 
 
 def test_a_steady_flow_travels_in_few_batches(pools: Pools) -> None:
