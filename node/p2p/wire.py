@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Sequence
+from functools import lru_cache
 from typing import Any, Final, NewType
 
 import msgpack
@@ -154,9 +155,15 @@ Message = (
 
 def message_id(topic: str, payload: bytes) -> MessageId:
     """The id of a gossip message, which depends only on its content."""
-    digest = hashlib.sha256(topic.encode() + b"\x00")
+    digest = _after_topic(topic).copy()
     digest.update(payload)
     return MessageId(digest.digest()[:MESSAGE_ID_BYTES])
+
+
+@lru_cache(maxsize=64)
+def _after_topic(topic: str) -> Any:
+    """OpenSSL copies the state of a hash faster than it sets up a new one."""
+    return hashlib.sha256(topic.encode() + b"\x00")
 
 
 # --- encoding -----------------------------------------------------------------------------------
@@ -168,8 +175,9 @@ def encode(message: Message) -> bytes:
         clip(message.reason) if name == "reason" else getattr(message, name)  # type: ignore[union-attr]
         for name in message.__match_args__
     ]
-    # a packer of its own for each message, because a packer keeps the memory of the largest one
-    encoded: bytes = msgpack.packb([_NUMBERS[type(message)], *fields])
+    # A packer keeps the memory of its largest message, so each message has its own. The default buffer of 256 KB would
+    # make the C library map and unmap pages each time.
+    encoded: bytes = msgpack.Packer(buf_size=256).pack([_NUMBERS[type(message)], *fields])
     assert len(encoded) <= BATCH_BYTES or isinstance(message, Direct | Push | Request | Response), "message too big"
     assert len(encoded) < PLAINTEXT_BYTES_MAX, "payload too big"
     return encoded

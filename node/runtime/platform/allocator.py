@@ -18,9 +18,12 @@ from evmesh.node.runtime.workers import Workers
 
 MMAP_THRESHOLD: Final = 128 * 1024
 """Values of at least so many bytes get their own mapping, which is returned when they are freed."""
+TRIM_THRESHOLD: Final = 2 * 1024 * 1024
+"""So many free bytes can stay at the end of a heap. With fewer, each large answer needs new pages from the system."""
 ARENAS_MAX: Final = 2
 """The number of heaps. Few are enough, because Python threads seldom allocate at the same time."""
 GIVE_BACK_SECONDS: Final = 30
+_M_TRIM_THRESHOLD: Final = -1
 _M_MMAP_THRESHOLD: Final = -3
 _M_ARENA_MAX: Final = -8
 
@@ -44,7 +47,8 @@ def settle() -> bool:
     if library is None:
         return False
     # mallopt returns 1 for success and fails only for invalid values
-    return bool(library.mallopt(_M_MMAP_THRESHOLD, MMAP_THRESHOLD) and library.mallopt(_M_ARENA_MAX, ARENAS_MAX))
+    limits = {_M_MMAP_THRESHOLD: MMAP_THRESHOLD, _M_TRIM_THRESHOLD: TRIM_THRESHOLD, _M_ARENA_MAX: ARENAS_MAX}
+    return all(library.mallopt(option, value) for option, value in limits.items())
 
 
 def give_back() -> bool:
