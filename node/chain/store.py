@@ -98,6 +98,10 @@ class ChainStore:
             self._receipts.put(block_hash, receipts)
         return receipts
 
+    def is_cached(self, block_hash: bytes) -> bool:
+        """Whether a block and its receipts can be read without decoding them."""
+        return self._blocks.get(block_hash) is not None and self._receipts.get(block_hash) is not None
+
     def access_list(self, block_hash: bytes) -> bytes | None:
         """RLP of the access list of a stored block; None before EIP-7928."""
         return self.database.get(schema.access_list(block_hash))

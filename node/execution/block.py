@@ -222,7 +222,7 @@ def item_size(payload_size: int) -> int:
 
 def block_size(block: Block) -> int:
     """The length of ``block.encode()``, from the lengths of its parts: transactions cache their encodings."""
-    transactions = sum(len(tx.encode()) if tx.type == 0 else item_size(len(tx.encode())) for tx in block.transactions)
+    transactions = sum([len(tx.block_item()) for tx in block.transactions])
     ommers = sum(len(ommer.encode()) for ommer in block.ommers)
     size = len(block.header.encode()) + item_size(transactions) + item_size(ommers)
     if block.withdrawals is not None:

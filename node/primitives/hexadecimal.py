@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 
 class HexError(ValueError):
     """The text is not valid hexadecimal. The message says why, as in geth if geth has a message for it."""
@@ -12,9 +14,8 @@ def to_data(data: bytes) -> str:
     return "0x" + data.hex()
 
 
-def to_quantity(value: int) -> str:
-    """A non-negative number as hexadecimal with 0x, without leading zeros."""
-    return hex(value)
+to_quantity: Final = hex
+"""A non-negative number as hexadecimal with 0x, without leading zeros."""
 
 
 def from_data(text: object, size: int | None = None) -> bytes:

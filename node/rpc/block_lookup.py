@@ -8,10 +8,11 @@ from typing import Final
 from evmesh.node.chain.chain import Chain
 from evmesh.node.crypto.hashes import EMPTY_TRIE_ROOT
 from evmesh.node.execution.fees import block_blob_base_fee, excess_blob_gas
+from evmesh.node.primitives.bounded_cache import BoundedCache
 from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.primitives.scalars import ZERO_ADDRESS, Hash32
-from evmesh.node.rpc import encoding
 from evmesh.node.rpc.backend import canonical
+from evmesh.node.rpc.encoding import BlockReceipts
 from evmesh.node.rpc.errors import refused
 from evmesh.node.rpc.methods import Json
 from evmesh.node.rpc.parameters import BlockHash, BlockId, BlockNumber, Tag
@@ -23,9 +24,10 @@ from evmesh.node.types.receipts import EMPTY_BLOOM
 
 INLINE_TRANSACTIONS_MAX: Final = 128
 """A larger block is encoded in a worker thread, because senders may have to be recovered (50 µs each)."""
-RECEIPT_BLOCKS_KEPT: Final = 16
-RECEIPT_TRANSACTIONS_KEPT: Final = 8_000
-"""Cached receipts of all blocks together (about 1.5 KB each)."""
+INLINE_GAS_MAX: Final = 21_000 * INLINE_TRANSACTIONS_MAX
+"""The receipts of a block that has used more gas are read in a worker thread."""
+RECEIPT_TRANSACTIONS_KEPT: Final = 4_096
+"""Cached receipts of all blocks together. The chain's cache often has the same objects."""
 
 
 class BlockLookup:
@@ -35,9 +37,10 @@ class BlockLookup:
         self._chain = chain
         self._pending = pending
         self._lane = lane
-        self._encoding = asyncio.Lock()
-        self._receipts: dict[Hash32, list[Json]] = {}
-        self._receipts_kept = 0
+        self._reading = asyncio.Lock()
+        self._receipts: BoundedCache[Hash32, BlockReceipts] = BoundedCache(
+            RECEIPT_TRANSACTIONS_KEPT, lambda receipts: len(receipts) + 16
+        )
 
     def number(self, block: BlockNumber) -> int:
         """The height of a tag or number. ``pending`` is one above the head."""
@@ -158,39 +161,35 @@ class BlockLookup:
         """The blob base fee of this block in wei; None if its fork has no blobs."""
         return None if header.excess_blob_gas is None else block_blob_base_fee(header, self._chain.spec_for(header))
 
-    async def receipts(self, header: Header) -> list[Json] | None:
-        """The receipts of a stored block as JSON. They are cached, because many clients poll for receipts."""
+    async def receipts(self, header: Header) -> BlockReceipts | None:
+        """The receipts of a stored block. They are cached, because many clients poll for receipts."""
         found = self.receipts_at_once(header)
         if found is not None:
             return found
-        async with self._encoding:  # of many requests for the same new block, only the first encodes it
-            found = self._receipts.get(header.hash)
-            block, receipts = self._chain.block_by_hash(header.hash), self._chain.receipts_of(header.hash)
-            if found is not None or block is None or receipts is None:
-                return found
-            fee = self.blob_base_fee(header)
-            return self._keep(header, await self._lane.run(encoding.block_receipts, block, receipts, fee))
+        async with self._reading:  # of many requests for the same block, only the first reads it
+            return self._receipts.get(header.hash) or await self._lane.run(self._read_receipts, header)
 
-    def receipts_at_once(self, header: Header) -> list[Json] | None:
-        """The same without a wait. None if the block is large, or if there are none."""
+    async def all_receipts(self, header: Header) -> list[Json] | None:
+        """The same, as JSON."""
+        found = await self.receipts(header)
+        if found is None:
+            return None
+        return await self._lane.run(found.all) if len(found) > INLINE_TRANSACTIONS_MAX else found.all()
+
+    def receipts_at_once(self, header: Header) -> BlockReceipts | None:
+        """As ``receipts``, without a wait. None if the block is large and not cached, or if there are none."""
         found = self._receipts.get(header.hash)
-        if found is not None:
-            return found
-        block = self._chain.block_by_hash(header.hash)
-        if block is None or len(block.transactions) > INLINE_TRANSACTIONS_MAX:
-            return None
-        receipts = self._chain.receipts_of(header.hash)
-        if receipts is None:
-            return None
-        return self._keep(header, encoding.block_receipts(block, receipts, self.blob_base_fee(header)))
+        if found is None and (header.gas_used <= INLINE_GAS_MAX or self._chain.store.is_cached(header.hash)):
+            return self._read_receipts(header)
+        return found
 
-    def _keep(self, header: Header, receipts: list[Json]) -> list[Json]:
-        kept = self._receipts
-        kept[header.hash] = receipts
-        self._receipts_kept += len(receipts)
-        while len(kept) > 1 and (len(kept) > RECEIPT_BLOCKS_KEPT or self._receipts_kept > RECEIPT_TRANSACTIONS_KEPT):
-            self._receipts_kept -= len(kept.pop(next(iter(kept))))
-        return receipts
+    def _read_receipts(self, header: Header) -> BlockReceipts | None:
+        block, receipts = self._chain.block_by_hash(header.hash), self._chain.receipts_of(header.hash)
+        if block is None or receipts is None:
+            return None
+        found = BlockReceipts(block, receipts, self.blob_base_fee(header))
+        self._receipts.put(header.hash, found)
+        return found
 
 
 def require_state(chain: Chain, header: Header) -> None:

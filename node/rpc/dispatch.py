@@ -50,12 +50,8 @@ Fetch = Callable[[NotHere], Awaitable[None]]
 """Has a fact of the pinned block fetched. Raises CannotFetch."""
 
 
-def _envelope(request_id: bytes, member: bytes) -> bytes:
-    return b'{"jsonrpc":"2.0","id":' + request_id + b"," + member + b"}"
-
-
 def _error(request_id: bytes, error: RpcError) -> bytes:
-    return _envelope(request_id, b'"error":' + orjson.dumps(error.to_json()))
+    return b'{"jsonrpc":"2.0","id":%b,"error":%b}' % (request_id, orjson.dumps(error.to_json()))
 
 
 def error_answer(error: RpcError) -> bytes:
@@ -145,7 +141,7 @@ class Dispatcher:
             if answer:
                 answers.append(answer)
                 size += len(answer)
-        return b"[" + b",".join(answers) + b"]" if answers else b""
+        return b"[%b]" % b",".join(answers) if answers else b""
 
     async def _await_then_pause(self, response: Coroutine[Any, Any, bytes]) -> bytes:
         """Wait for a batch item. If other requests came meanwhile, pause as long as the item took, to let them run."""
@@ -230,7 +226,7 @@ class Dispatcher:
             return b""
         if isinstance(result, RpcError):
             return _error(request_id, result)
-        return _envelope(request_id, b'"result":' + result)
+        return b'{"jsonrpc":"2.0","id":%b,"result":%b}' % (request_id, result)
 
     def _to_rpc_error(self, method: Method, error: Exception) -> RpcError:
         """The error for the client. An unexpected exception is logged, and the client gets "internal error"."""
@@ -257,6 +253,8 @@ def _id_of(request: Any) -> bytes | None:
     if not isinstance(request, dict) or "id" not in request:
         return None
     request_id = request["id"]
+    if type(request_id) is int:
+        return b"%d" % request_id
     if isinstance(request_id, bool | list | dict):
         return None
     if isinstance(request_id, float) and abs(request_id) >= EXACT_INTEGER_MAX:

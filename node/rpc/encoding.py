@@ -7,10 +7,12 @@ of a pending transaction. Addresses are lower-case; only the keys of txpool_cont
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from itertools import accumulate
 
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.evm.addresses import create_address
 from evmesh.node.evm.spec import GAS_PER_BLOB
+from evmesh.node.execution.block import block_size
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.rpc.methods import Json
@@ -64,7 +66,7 @@ def header(value: Header) -> Json:
 def block(value: Block, full_transactions: bool) -> Json:
     """A block with transaction hashes, or with whole transactions."""
     answer = header(value.header)
-    answer["size"] = to_quantity(len(value.encode()))
+    answer["size"] = to_quantity(block_size(value))
     answer["uncles"] = [to_data(ommer.hash) for ommer in value.ommers]
     if full_transactions:
         answer["transactions"] = [mined_transaction(value, index) for index in range(len(value.transactions))]
@@ -203,12 +205,27 @@ def log(value: Log, where: Header, transaction_hash: Hash32, index: int, log_ind
     }
 
 
-def block_receipts(block: Block, receipts: Sequence[Receipt], blob_base_fee: int | None) -> list[Json]:
-    """All receipts of a block, with fields of their transactions. ``blob_base_fee``: wei per blob gas."""
-    answers: list[Json] = []
-    where = block.header
-    gas_before = log_index = 0
-    for index, (tx, receipt) in enumerate(zip(block.transactions, receipts, strict=True)):
+class BlockReceipts:
+    """The receipts of a block, with fields of their transactions. Converts each one when it is asked for."""
+
+    def __init__(self, block: Block, receipts: Sequence[Receipt], blob_base_fee: int | None) -> None:
+        """``blob_base_fee``: wei per blob gas."""
+        self._block = block
+        self._receipts = receipts
+        self._blob_base_fee = blob_base_fee
+        self._logs_before = [0, *accumulate(len(receipt.logs) for receipt in receipts)]
+
+    def __len__(self) -> int:
+        return len(self._receipts)
+
+    def all(self) -> list[Json]:
+        """All receipts."""
+        return [self[index] for index in range(len(self))]
+
+    def __getitem__(self, index: int) -> Json:
+        where, tx, receipt = self._block.header, self._block.transactions[index], self._receipts[index]
+        tx_hash, gas_before = tx.hash, self._receipts[index - 1].cumulative_gas_used if index else 0
+        logs = enumerate(receipt.logs, self._logs_before[index])
         answer: Json = {
             "blockHash": to_data(where.hash),
             "blockNumber": to_quantity(where.number),
@@ -217,10 +234,10 @@ def block_receipts(block: Block, receipts: Sequence[Receipt], blob_base_fee: int
             "effectiveGasPrice": to_quantity(tx.effective_gas_price(where.base_fee_per_gas or 0)),
             "from": to_data(tx.sender),
             "gasUsed": to_quantity(receipt.cumulative_gas_used - gas_before),
-            "logs": [log(item, where, tx.hash, index, log_index + n) for n, item in enumerate(receipt.logs)],
+            "logs": [log(item, where, tx_hash, index, log_index) for log_index, item in logs],
             "logsBloom": to_data(receipt.bloom),
             "to": optional_data(tx.to),
-            "transactionHash": to_data(tx.hash),
+            "transactionHash": to_data(tx_hash),
             "transactionIndex": to_quantity(index),
             "type": to_quantity(FEE_MARKET if receipt.type == UNSIGNED else receipt.type),
         }
@@ -230,9 +247,6 @@ def block_receipts(block: Block, receipts: Sequence[Receipt], blob_base_fee: int
             answer["status"] = to_quantity(receipt.status_or_root)
         if tx.type == BLOB:
             answer["blobGasUsed"] = to_quantity(GAS_PER_BLOB * len(tx.blob_versioned_hashes))
-            if blob_base_fee is not None:
-                answer["blobGasPrice"] = to_quantity(blob_base_fee)
-        answers.append(answer)
-        gas_before = receipt.cumulative_gas_used
-        log_index += len(receipt.logs)
-    return answers
+            if self._blob_base_fee is not None:
+                answer["blobGasPrice"] = to_quantity(self._blob_base_fee)
+        return answer

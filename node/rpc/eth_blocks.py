@@ -109,4 +109,4 @@ async def get_block_receipts(api: Api, block: BlockId) -> list[Json] | None:
     if block is Tag.PENDING:
         return []
     header = api.blocks.find(block)
-    return None if header is None else await api.blocks.receipts(header)
+    return None if header is None else await api.blocks.all_receipts(header)

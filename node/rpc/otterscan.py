@@ -97,7 +97,7 @@ def _described(block: Block) -> Json:
 async def get_block_details(api: Api, block: Amount | None = None) -> Json:
     """A block without its transactions, but with their total fees."""
     found = api.blocks.mined(Tag.LATEST if block is None else block)
-    receipts = await api.blocks.receipts(found.header) or []
+    receipts = await api.blocks.all_receipts(found.header) or []
     fees = sum(int(receipt["gasUsed"], 16) * int(receipt["effectiveGasPrice"], 16) for receipt in receipts)
     return {
         "block": _described(found),

@@ -118,7 +118,7 @@ def test_receipts_are_told_exactly_as_recorded(blocks: dict[str, Block], recordi
             before = [Receipt(0, 1, gas_before, bytes(256), some) for some in (logs, *[()] * index)]
             first_ones = replace(block, transactions=block.transactions[: index + 1])
             fee = 1 if told["type"] == "0x3" else None
-            assert encoding.block_receipts(first_ones, [*before[:index], _receipt(told)], fee)[-1] == told, name
+            assert encoding.BlockReceipts(first_ones, [*before[:index], _receipt(told)], fee)[index] == told, name
             compared += 1
     assert compared >= 10
 
