@@ -229,6 +229,8 @@ class ChainStore:
         entries[schema.BODY + block_hash] = block.encode_body()
         block.forget_encoding()
         entries[schema.RECEIPTS + block_hash] = encode_receipts(receipts)
+        for receipt in receipts:
+            receipt.forget_encoding()
         if operations:
             entries[schema.OPERATIONS + block_hash] = encode_operations(operations)
         if access_list is not None:

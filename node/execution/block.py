@@ -16,7 +16,7 @@ from evmesh.node.execution.block_run import BlockRun, Executed
 from evmesh.node.execution.context import Parent, execution_context
 from evmesh.node.execution.header import check_header
 from evmesh.node.execution.ommers import check_ommers, ommers_hash, pay_rewards
-from evmesh.node.primitives.frozen import frozen
+from evmesh.node.primitives.frozen import frozen, remember
 from evmesh.node.primitives.rlp import encode_length
 from evmesh.node.primitives.scalars import Hash32
 from evmesh.node.state.commit import CommitResult, commit
@@ -162,20 +162,20 @@ def check_body(block: Block, spec: Spec) -> None:
             field="withdrawals",
             body="absent" if block.withdrawals is None else "present",
         )
-    transactions = [tx.encode() for tx in block.transactions]
     size_max = spec.block_rlp_size_max
-    if size_max is not None and _size_at_most(block, transactions) > size_max:
+    if size_max is not None and _size_at_most(block) > size_max:
         size = block_size(block)
         if size > size_max:
             raise InvalidBlock(BlockReason.RLP_BLOCK_LIMIT_EXCEEDED, size=size, maximum=size_max)
-    check_equal(BlockReason.INVALID_TRANSACTIONS_ROOT, header.transactions_root, ordered_root(transactions))
+    check_equal(BlockReason.INVALID_TRANSACTIONS_ROOT, header.transactions_root, transactions_root(block))
     check_equal(BlockReason.INVALID_WITHDRAWALS_ROOT, header.withdrawals_root, root_of_withdrawals(block))
 
 
-def _size_at_most(block: Block, transactions: list[bytes]) -> int:
+def _size_at_most(block: Block) -> int:
     """At least ``block_size``, in a fork without ommers. Most blocks are far below the limit and need no exact size."""
     head = HEADER_BYTES_MAX + len(block.header.extra_data)
-    return head + sum(map(len, transactions)) + PREFIX_BYTES_MAX * len(transactions) + 64 * len(block.withdrawals or ())
+    transactions = sum([PREFIX_BYTES_MAX + len(tx.encode()) for tx in block.transactions])
+    return head + transactions + 64 * len(block.withdrawals or ())
 
 
 def check_executed(header: Header, executed: Executed) -> None:
@@ -200,7 +200,9 @@ def _check_access_list(header: Header, ours: BlockAccessList) -> None:
 
 def transactions_root(block: Block) -> Hash32:
     """Root of the trie of the body's transactions."""
-    return ordered_root([tx.encode() for tx in block.transactions])
+    root = block.computed_root or ordered_root([tx.encode() for tx in block.transactions])
+    remember(block, "computed_root", root)
+    return root
 
 
 def root_of_withdrawals(block: Block) -> Hash32 | None:

@@ -15,7 +15,7 @@ from evmesh.node.evm.addresses import delegation_target
 from evmesh.node.evm.machine import BlockTables
 from evmesh.node.evm.spec import GAS_PER_BLOB, BlobRules, Spec
 from evmesh.node.execution.intrinsic import intrinsic_gas
-from evmesh.node.primitives.frozen import frozen
+from evmesh.node.primitives.frozen import frozen, remember
 from evmesh.node.primitives.scalars import U64_MAX, Address
 from evmesh.node.state.journal import JournaledState
 from evmesh.node.types.invalid import InvalidTransaction, TransactionReason
@@ -35,8 +35,10 @@ _PRE_FORK: Final = {
 
 @frozen
 class StaticCheck:
-    """The results of ``check_static``."""
+    """The results of ``check_static``, and the rules and the chain for which they hold."""
 
+    spec: Spec
+    chain_id: int
     sender: Address
     intrinsic_gas: int
     floor_gas: int
@@ -58,6 +60,9 @@ class CheckedTransaction:
 
 def check_static(tx: Transaction, spec: Spec, chain_id: int, gas_limit: int) -> StaticCheck:
     """The checks that do not depend on state or fees. ``gas_limit``: of the block. Raises InvalidTransaction."""
+    known = tx.static_check  # the pool has checked most transactions of a block
+    if type(known) is StaticCheck and known.spec is spec and known.chain_id == chain_id and tx.gas_limit <= gas_limit:
+        return known
     if tx.type not in spec.transaction_types:
         raise InvalidTransaction(_PRE_FORK.get(tx.type, TransactionReason.TYPE_NOT_SUPPORTED), type=tx.type)
     if tx.chain_id is not None and tx.chain_id != chain_id:
@@ -88,7 +93,9 @@ def check_static(tx: Transaction, spec: Spec, chain_id: int, gas_limit: int) -> 
             raise InvalidTransaction(TransactionReason.TYPE_4_TX_CONTRACT_CREATION, sender=sender)
         if not tx.authorization_list:
             raise InvalidTransaction(TransactionReason.TYPE_4_EMPTY_AUTHORIZATION_LIST, sender=sender)
-    return StaticCheck(sender, intrinsic, floor, blob_gas)
+    known = StaticCheck(spec, chain_id, sender, intrinsic, floor, blob_gas)
+    remember(tx, "static_check", known)
+    return known
 
 
 # --- one function for each rule; execution/calls.py uses those that also apply to calls ---

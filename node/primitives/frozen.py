@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, fields
 from operator import attrgetter
-from typing import Any, TypeVar, dataclass_transform
+from typing import Any, Final, TypeVar, dataclass_transform
 
 Value = TypeVar("Value")
 
@@ -32,3 +32,7 @@ def frozen(cls: type[Value]) -> type[Value]:
         if own.get(name) is None:
             setattr(made, name, function)
     return made  # type: ignore[no-any-return]
+
+
+remember: Final = setattr
+"""Sets a field that only caches what follows from the other fields."""

@@ -16,14 +16,13 @@ from typing import Annotated, Any, Final, get_type_hints
 
 from evmesh.node.crypto.hashes import EMPTY_LIST_KECCAK, EMPTY_TRIE_ROOT, keccak256
 from evmesh.node.primitives import rlp
-from evmesh.node.primitives.frozen import frozen
+from evmesh.node.primitives.frozen import frozen, remember
 from evmesh.node.primitives.scalars import ZERO_HASH, Address, Hash32
 from evmesh.node.types import transactions
 from evmesh.node.types.invalid import BlockReason, InvalidBlock
 from evmesh.node.types.receipts import BLOOM_BYTES
 from evmesh.node.types.transactions import Transaction
 
-_keep = object.__setattr__
 NO_NONCE: Final = b"\x00" * 8
 EMPTY_REQUESTS_HASH: Final = Hash32(bytes.fromhex("e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"))
 """sha256 of the empty string: the hash for a block without execution requests (EIP-7685)."""
@@ -107,7 +106,7 @@ class Header:
         raw = self._raw
         if raw is None:
             raw = rlp.encode([value for value in _VALUES(self) if value is not None])
-            _keep(self, "_raw", raw)
+            remember(self, "_raw", raw)
         return raw
 
     @property
@@ -116,7 +115,7 @@ class Header:
         found = self._hash
         if found is None:
             found = keccak256(self.encode())
-            _keep(self, "_hash", found)
+            remember(self, "_hash", found)
         return found
 
 
@@ -176,7 +175,7 @@ def header_from_item(item: rlp.Item) -> Header:
 def decode_header(data: bytes) -> Header:
     """Decode one header. Raises RLPError."""
     header = header_from_item(rlp.decode(data))
-    _keep(header, "_raw", data)  # the same bytes that encode() makes, as RLP has one form
+    remember(header, "_raw", data)  # the same bytes that encode() makes, as RLP has one form
     return header
 
 
@@ -230,6 +229,8 @@ class Block:
     withdrawals: tuple[Withdrawal, ...] | None = ()
     _items: bytes | None = field(default=None, init=False, repr=False, compare=False)
     """The encoded items of the body, for as long as messages and the database need them."""
+    computed_root: Hash32 | None = field(default=None, init=False, repr=False, compare=False)
+    """What ``transactions_root`` of execution/block.py returned."""
 
     @property
     def hash(self) -> Hash32:
@@ -248,7 +249,7 @@ class Block:
             items += rlp.encode_list([ommer.encode() for ommer in self.ommers])
             if self.withdrawals is not None:
                 items += rlp.encode_list([withdrawal.encode() for withdrawal in self.withdrawals])
-            _keep(self, "_items", items)
+            remember(self, "_items", items)
         return items
 
     def encode(self) -> bytes:
@@ -261,7 +262,7 @@ class Block:
 
     def forget_encoding(self) -> None:
         """Free the memory of the encoded body, once the block is stored."""
-        _keep(self, "_items", None)
+        remember(self, "_items", None)
 
 
 def decode_block(data: bytes) -> Block:
@@ -271,7 +272,7 @@ def decode_block(data: bytes) -> Block:
         if len(items) not in (3, 4):
             raise rlp.RLPError(f"block: {len(items)} items fit no fork")
         block = block_from_parts(decode_header(items[0]), items[1:])
-        _keep(block, "_items", b"".join(items[1:]))
+        remember(block, "_items", b"".join(items[1:]))
         return block
     except rlp.RLPError as error:
         raise InvalidBlock(BlockReason.RLP_STRUCTURES_ENCODING, problem=str(error)) from error

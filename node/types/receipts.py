@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.primitives import rlp
-from evmesh.node.primitives.frozen import frozen
+from evmesh.node.primitives.frozen import frozen, remember
 from evmesh.node.primitives.scalars import Address
 
 BLOOM_BYTES: Final = 256
@@ -95,8 +95,12 @@ class Receipt:
             raw = rlp.encode((self.status_or_root, self.cumulative_gas_used, self.bloom, self.logs))
             if self.type != 0:
                 raw = self.type.to_bytes() + raw
-            object.__setattr__(self, "_raw", raw)
+            remember(self, "_raw", raw)
         return raw
+
+    def forget_encoding(self) -> None:
+        """Free the memory of the encoding, once the receipt is stored."""
+        remember(self, "_raw", None)
 
 
 def decode_receipt(data: bytes) -> Receipt:

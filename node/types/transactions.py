@@ -23,7 +23,7 @@ from weakref import ref
 from evmesh.node.crypto import secp256k1
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.primitives import rlp
-from evmesh.node.primitives.frozen import frozen
+from evmesh.node.primitives.frozen import frozen, remember
 from evmesh.node.primitives.records import ANY, LIST, STRING, TARGET, U64, U256, Record
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.types.invalid import InvalidTransaction, TransactionReason
@@ -42,9 +42,6 @@ SET_CODE_MAGIC: Final = b"\x05"
 
 AccessListEntry = tuple[Address, tuple[int, ...]]
 """An address and some of its storage slots."""
-
-_keep = object.__setattr__
-"""Sets cached attributes of frozen objects. Separate objects for them would need 90 bytes each."""
 
 
 @frozen
@@ -102,6 +99,8 @@ class Transaction:
     _raw: bytes | None = field(default=None, init=False, repr=False, compare=False)
     _hash: Hash32 | None = field(default=None, init=False, repr=False, compare=False)
     _sender: Address | None = field(default=None, init=False, repr=False, compare=False)
+    static_check: object = field(default=None, init=False, repr=False, compare=False)
+    """What ``check_static`` of execution/validity.py returned last."""
 
     @property
     def gas_price(self) -> int:
@@ -133,7 +132,7 @@ class Transaction:
                 raw = _encode_unsigned(self)
             else:
                 raw = _with_type(self.type, rlp.encode([*_unsigned_fields(self), self.v, self.r, self.s]))
-            _keep(self, "_raw", raw)
+            remember(self, "_raw", raw)
         return raw
 
     @property
@@ -142,7 +141,7 @@ class Transaction:
         found = self._hash
         if found is None:
             found = keccak256(self.encode())
-            _keep(self, "_hash", found)
+            remember(self, "_hash", found)
         return found
 
     def signing_hash(self) -> Hash32:
@@ -163,7 +162,7 @@ class Transaction:
         found = self._sender
         if found is None:
             found = self.origin if self.origin is not None else self._recovered()
-            _keep(self, "_sender", found)
+            remember(self, "_sender", found)
         return found
 
     def _recovered(self) -> Address:
@@ -175,15 +174,15 @@ class Transaction:
     def sent_by(self, sender: Address, raw: bytes | None = None) -> Transaction:
         """A copy with this sender and encoding, without a check of the signature: for calls, which have none."""
         made = replace(self)
-        _keep(made, "_sender", sender)
-        _keep(made, "_raw", raw)
+        remember(made, "_sender", sender)
+        remember(made, "_raw", raw)
         return made
 
     def signed_by(self, private_key: bytes, sender: Address | None = None) -> Transaction:
         """A copy with a signature by ``private_key``. ``sender``: the key's address, if the caller knows it."""
         y_parity, r, s = secp256k1.sign(self.signing_hash(), private_key)
         made = replace(self, y_parity=y_parity, r=r, s=s)
-        _keep(made, "_sender", sender)
+        remember(made, "_sender", sender)
         return made
 
     def block_item(self) -> bytes:
@@ -259,7 +258,7 @@ def decode(raw: bytes) -> Transaction:
             raise InvalidTransaction(TransactionReason.TYPE_NOT_SUPPORTED, type=first)
     except rlp.RLPError as error:
         raise InvalidTransaction(_rlp_reason(str(error)), problem=str(error)) from error
-    _keep(tx, "_raw", raw)
+    remember(tx, "_raw", raw)
     _DECODED[raw] = ref(tx, MethodType(_forget, raw))
     return tx
 

@@ -145,3 +145,16 @@ def test_exact_funds_are_enough() -> None:
     assert check(transaction(), world=World({SENDERS[0]: GenesisAccount(balance=cost)})).sender == SENDERS[0]
     with pytest.raises(InvalidTransaction, match="INSUFFICIENT_ACCOUNT_FUNDS"):
         check(transaction(), world=World({SENDERS[0]: GenesisAccount(balance=cost - 1)}))
+
+
+def test_a_checked_transaction_is_checked_again_for_other_rules_chains_and_blocks() -> None:
+    tx = transaction(gas_limit=20_000_000)
+    first = check_static(tx, prague.SPEC, CHAIN_ID, 30_000_000)
+    assert check_static(tx, prague.SPEC, CHAIN_ID, 20_000_000) is first
+    for spec, chain_id, gas_limit in (
+        (osaka.SPEC, CHAIN_ID, 30_000_000),
+        (prague.SPEC, CHAIN_ID + 1, 30_000_000),
+        (prague.SPEC, CHAIN_ID, 19_999_999),
+    ):
+        with pytest.raises(InvalidTransaction):
+            check_static(tx, spec, chain_id, gas_limit)
