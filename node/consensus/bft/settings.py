@@ -40,7 +40,7 @@ class Timeouts:
 
         ``execution_ms``: the time for executing a recent block.
         """
-        return min(BUILD_MS_MAX, self.propose_ms * 3 // 4 if alone else self.propose_ms // 3 + 2 * execution_ms)
+        return min(BUILD_MS_MAX, self.propose_ms * 3 // 4 if alone else self.propose_ms // 2 + 2 * execution_ms)
 
 
 @frozen

@@ -310,7 +310,7 @@ def test_who_needs_long_to_build_a_block_gives_the_others_as_long():
 
 def test_a_proposer_has_longer_after_full_blocks_and_if_it_is_alone():
     timeouts = Timeouts.paced(1000)
-    assert [timeouts.build_ms(execution_ms, alone=False) for execution_ms in (0, 50, 300)] == [150, 250, 333]
+    assert [timeouts.build_ms(execution_ms, alone=False) for execution_ms in (0, 50, 300)] == [225, 325, 333]
     assert timeouts.build_ms(0, alone=True) == 333
     assert Timeouts.paced(200).build_ms(0, alone=True) == 150
 
