@@ -154,7 +154,8 @@ def _fill(
         try:
             run.apply(tx)
         except InvalidTransaction as refusal:
-            skipped.append((tx, refusal))
+            # its traceback would make a cycle with this frame, and keep the whole block in memory
+            skipped.append((tx, refusal.with_traceback(None)))
             continue
         included.append(tx)
         if bytes_left is not None:

@@ -57,10 +57,10 @@ NOTED: Final = IGNORE("")
 
 
 class _Sent:
-    """The transactions of a proposal, and the peers that have asked for some. Each may do so once."""
+    """The encoded transactions of a proposal, and the peers that have asked for some. Each may do so once."""
 
     def __init__(self, transactions: tuple[Transaction, ...], now_ms: int) -> None:
-        self.transactions = transactions
+        self.transactions = [tx.encode() for tx in transactions]  # the objects take five times the memory
         self.first_ms = now_ms
         self.asked_by: dict[NodeId, None] = {}
 
@@ -140,7 +140,7 @@ class CompactBlocks:
         positions = [int.from_bytes(part, "big") for part in _split(payload[MESSAGE_ID_BYTES:], POSITION_BYTES)]
         if positions != sorted(set(positions)) or not positions or positions[-1] >= len(sent.transactions):
             raise RequestRefused("these are no positions in the block, in ascending order", -scoring.REJECTED)
-        return rlp.encode([sent.transactions[position].encode() for position in positions])
+        return rlp.encode([sent.transactions[position] for position in positions])
 
     # --- the receiver ---
 

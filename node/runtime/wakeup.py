@@ -19,12 +19,12 @@ class Wakeup:
     def ring(self) -> None:
         """Wake the task that waits, if any."""
         waiter = self._waiter
-        if waiter is not None:
-            self._waiter = None
-            if not waiter.done():  # the task may have been cancelled
-                waiter.set_result(None)
+        if waiter is not None and not waiter.done():
+            waiter.set_result(None)
 
     def wait(self) -> asyncio.Future[None]:
         """``await wakeup.wait()`` waits for the next ``ring``."""
-        waiter = self._waiter = asyncio.get_running_loop().create_future()
+        # before Python 3.12, get_running_loop makes a system call
+        loop = asyncio.get_running_loop() if self._waiter is None else self._waiter.get_loop()
+        waiter = self._waiter = loop.create_future()
         return waiter

@@ -44,7 +44,7 @@ PORTION: Final = 256
 """The number of pairs that ``iterate`` reads at once."""
 READERS_MAX: Final = 512
 ENTRIES_BETWEEN_LOOKS: Final = 512
-"""After so many written entries, the database looks whether too much of its file is in memory."""
+"""After so many entries were read or written, a write looks whether too much of the file is in memory."""
 
 _NO_SPACE: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.ENOMEM)
 
@@ -66,7 +66,7 @@ class LmdbDatabase:
         self._pending: dict[bytes, bytes | None] = {}
         self._pending_bytes = 0
         self._last_page = -1
-        self._entries_written = 0
+        self._entries_used = 0
         """Since the last look at how much of the map is in memory."""
         path.mkdir(parents=True, exist_ok=True)
         self._lock_file = _lock_directory(path)
@@ -87,6 +87,7 @@ class LmdbDatabase:
             return pending[key]
         if not 0 < len(key) <= KEY_BYTES_MAX:
             return None
+        self._entries_used += 1
         with self._map_lock:
             self._check_open()
             try:
@@ -213,9 +214,9 @@ class LmdbDatabase:
             lmdb_pages.extend_to_last_page(self._data_file, last_page, self._page_size)
             self._last_page = last_page
         self._pending, self._pending_bytes = {}, 0
-        self._entries_written += len(ordered)
-        if self._entries_written >= ENTRIES_BETWEEN_LOOKS:  # a look takes longer than a small write
-            self._entries_written = 0
+        self._entries_used += len(ordered)
+        if self._entries_used >= ENTRIES_BETWEEN_LOOKS:  # a look takes longer than a small write
+            self._entries_used = 0
             mapped_files.let_go(self._data_file)
 
     def _grow(self, batch_bytes: int) -> None:

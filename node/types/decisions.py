@@ -14,7 +14,7 @@ from operator import attrgetter
 from typing import Final, TypeAlias
 
 from evmesh.node.primitives import rlp
-from evmesh.node.primitives.frozen import frozen
+from evmesh.node.primitives.frozen import frozen, remember
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.types.blocks import Block, decode_block
 from evmesh.node.types.invalid import InvalidBlock, InvalidTransaction
@@ -67,13 +67,12 @@ class Settings:
         raw = self._raw
         if raw is None:
             raw = rlp.encode([[] if value is None else [value] for value in _VALUES(self)])
-            _keep(self, "_raw", raw)
+            remember(self, "_raw", raw)
         return raw
 
 
 SETTINGS: Final = tuple(known.name for known in fields(Settings) if known.init)
 _VALUES: Final = attrgetter(*SETTINGS)
-_keep = object.__setattr__
 
 
 @frozen
@@ -93,7 +92,7 @@ class Position:
         if raw is None:
             head, root = rlp.encode_bytes(self.head), rlp.encode_bytes(self.root)
             raw = rlp.encode_list((head, root, self.settings.encode()))
-            _keep(self, "_raw", raw)
+            remember(self, "_raw", raw)
         return raw
 
 

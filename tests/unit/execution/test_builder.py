@@ -1,5 +1,8 @@
 from __future__ import annotations
 
+import gc
+import weakref
+
 from evmesh.node.execution.header import check_header
 from evmesh.node.primitives.scalars import GWEI
 from evmesh.node.types.invalid import TransactionReason
@@ -90,3 +93,15 @@ def test_attributes_reach_the_header() -> None:
     built = world.build(extra_data=b"made by a test", gas_limit_target=31_000_000)
     assert built.block.header.extra_data == b"made by a test"
     assert built.block.header.gas_limit == 30_029_295
+
+
+def test_a_skipped_candidate_does_not_keep_the_others_in_memory() -> None:
+    candidates = [transaction(0), transaction(1, nonce=5)]
+    included = weakref.ref(candidates[0])
+    gc.disable()  # a node collects cycles of old objects very seldom
+    try:
+        assert len(World().build(candidates).skipped) == 1
+        del candidates
+        assert included() is None
+    finally:
+        gc.enable()

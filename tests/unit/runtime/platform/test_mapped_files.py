@@ -46,6 +46,18 @@ def test_a_write_lets_go_of_pages_when_they_are_many(tmp_path: Path, monkeypatch
     database.close()
 
 
+def test_after_many_reads_a_small_write_lets_go_of_pages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    database = filled(tmp_path)
+    assert all(database.get(number.to_bytes(4, "big")) for number in range(ENTRIES_BETWEEN_LOOKS))
+    held = mapped_files.mapped_bytes()
+    monkeypatch.setattr(mapped_files.let_go, "__defaults__", (held - 8 * MB,))
+    small = Batch()
+    small.put(b"head", b"1")
+    database.write(small, durable=True)
+    assert mapped_files.mapped_bytes() < held - 8 * MB
+    database.close()
+
+
 def test_readers_do_not_notice(tmp_path: Path) -> None:
     database = filled(tmp_path, 1_000)
     wrong: list[int] = []
