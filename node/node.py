@@ -134,7 +134,7 @@ class Node:
         self.switch = switch_of(config, genesis, self.chain, node_key, runtime, log, make_switch)
         ledger = self.ledger
         decided = None if ledger is None else lambda: ledger.head.number
-        self._transactions = TransactionExchange(self.pool, self.switch, runtime, log, decided)
+        self._transactions = TransactionExchange(self.pool, self.switch, runtime, log, decided, self.chain.work)
         self._sync: Sync | None = None
         self._orders: OrderExchange | None = None
         if new_keys:

@@ -137,7 +137,7 @@ def find_function(functions: Sequence[Function], name: str, argument_count: int 
         return fitting[0]
     if not fitting:
         known = f"its functions are: {', '.join(function.signature for function in functions)}"
-        raise BadInput(f"{of} has no function {name!r}", nearest(name, [one.name for one in functions], known))
+        raise BadInput(f"{of} has no function {name!r}", nearest(name, [each.name for each in functions], known))
     raise BadInput(
         f"{of}.{name} is overloaded",
         "name it with its types: " + " or ".join(function.signature for function in fitting),

@@ -10,6 +10,7 @@ import asyncio
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final, ParamSpec, TypeVar
 
+from evmesh.node.chain.block_work import BlockWork
 from evmesh.node.chain.candidates import Candidate, Candidates
 from evmesh.node.chain.feed import Feed
 from evmesh.node.chain.genesis import Genesis
@@ -124,7 +125,8 @@ class Chain:
         """Set where users move a development chain's clock (chain/ledger.py)."""
         self._state_from = self.store.state_from()
         self._blocks_from = self.store.blocks_from()
-        self._lock = asyncio.Lock()  # held by the calls that change candidates or the database
+        self.work = BlockWork()
+        """Held by the calls that change candidates or the database."""
 
     @property
     def ahead(self) -> ReadingAhead | None:
@@ -142,14 +144,14 @@ class Chain:
 
         ``operations``: state changes that consensus orders, applied before the block's transactions.
         """
-        async with self._lock:
+        async with self.work:
             return await self._payloads.execute(block, operations)
 
     async def build_payload(
         self, parent_hash: Hash32, attributes: PayloadAttributes, candidates: Sequence[Transaction], deadline_ms: int
     ) -> BuiltBlock:
         """Build a block on ``parent_hash`` and keep it as a candidate. Raises UnknownParent."""
-        async with self._lock:
+        async with self.work:
             return await self._payloads.build(parent_hash, attributes, candidates, deadline_ms)
 
     def add_first(self, genesis: Genesis) -> None:
@@ -171,12 +173,12 @@ class Chain:
 
         ``step``: what a development chain's ledger adds. Raises ForkchoiceError, and then changes nothing.
         """
-        async with self._lock:
+        async with self.work:
             await self._head.update(head, safe, finalized, seals, step)
 
     async def store_block(self, block_hash: Hash32, seal: bytes) -> None:
         """Store an executed block that is not canonical (yet). Raises ForkchoiceError for an unknown block."""
-        async with self._lock:
+        async with self.work:
             await self._head.store_block(block_hash, seal)
 
     async def prune(self, history: int) -> Pruned:
@@ -184,7 +186,7 @@ class Chain:
 
         May be cancelled or killed at any point. Raises CorruptDatabase if a state that must be kept is incomplete.
         """
-        async with self._lock:
+        async with self.work:
             first = max(self.store.state_from(), self.finalized.number - history)
             headers = (self.header_by_number(number) for number in range(first, self.head.number + 1))
             roots = [(header.number, header.state_root) for header in headers if header is not None]
@@ -202,7 +204,7 @@ class Chain:
             while not done:
                 done = await self._runtime.workers.run(pruner.mark)
                 await asyncio.sleep(PRUNING_PAUSE_SECONDS)
-            async with self._lock:
+            async with self.work:
                 batch = Batch()
                 self.store.stage_state_from(batch, first)
                 # before the first node is deleted: reads of such a state must fail with the right error
@@ -210,7 +212,7 @@ class Chain:
                 self._state_from = first
             done = False
             while not done:
-                async with self._lock:
+                async with self.work:
                     done = await self._runtime.workers.run(pruner.sweep)
                 await asyncio.sleep(PRUNING_PAUSE_SECONDS)
         finally:

@@ -190,8 +190,8 @@ class FetchingProcess:
 
     async def start_again(self, url: str, number: int | None) -> Start:
         """Pin another block. Raises CannotFetch."""
-        told = [] if number is None else [rlp.int_to_bytes(number)]
-        return decode_start(await self.ask([url.encode(), told]))
+        block = [] if number is None else [rlp.int_to_bytes(number)]
+        return decode_start(await self.ask([url.encode(), block]))
 
     async def ask(self, question: list[rlp.Encodable], answer_bytes_max: int = ANSWER_BYTES_MAX) -> bytes:
         """The response (see network/remote/process.py). Raises CannotFetch."""

@@ -21,6 +21,7 @@ from typing import Any, Final
 
 import msgpack
 
+from evmesh.node.chain.block_work import BlockWork
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.p2p.fetch_table import FetchBounds, FetchTable
 from evmesh.node.p2p.identity import NodeId, short
@@ -96,7 +97,13 @@ class TransactionExchange:
     """Keeps the pools of this node and its peers the same."""
 
     def __init__(
-        self, pool: TxPool, switch: Switch, runtime: Runtime, log: Log, decided: Callable[[], int] | None = None
+        self,
+        pool: TxPool,
+        switch: Switch,
+        runtime: Runtime,
+        log: Log,
+        decided: Callable[[], int] | None = None,
+        block_work: BlockWork | None = None,
     ) -> None:
         """``decided``: the number of the latest decision, on a chain with blocks on demand.
 
@@ -106,6 +113,7 @@ class TransactionExchange:
         """
         on_demand = decided is not None
         self._decided = decided
+        self._block_work = block_work or BlockWork()
         self._undone_by = 0
         self._window_ms, self._late_ms = (0, 100) if on_demand else (WINDOW_MS, LATE_MS)
         self._between_ms = 2 if on_demand else BETWEEN_MS
@@ -326,11 +334,13 @@ class TransactionExchange:
         verdicts: list[Verdict] = []
         undone_by = self._undone_by
         for start in range(0, len(fresh), ADDED_AT_ONCE_MAX):
+            some = [by_hash[tx_hash] for tx_hash in fresh[start : start + ADDED_AT_ONCE_MAX]]
             if start:
                 await asyncio.sleep(0)
-                if self._undone_by != undone_by:
-                    break
-            some = [by_hash[tx_hash] for tx_hash in fresh[start : start + ADDED_AT_ONCE_MAX]]
+            if self._block_work.holds_back(len(some)):
+                await self._block_work.wait()
+            if self._undone_by != undone_by:
+                break
             verdicts += self._add(node_id, _read(some))
         self._ask(node_id)
         return _worst(verdicts)

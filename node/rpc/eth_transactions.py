@@ -49,7 +49,14 @@ def send_raw_transaction(api: Api, raw: bytes) -> str | Coroutine[Any, Any, str]
     """Add a signed transaction to this node's pool, which gossips it. Returns the hash."""
     if raw[:1] == bytes((BLOB,)) or api.backend.ledger is not None:
         return send_encoded(api, raw)
+    if api.backend.chain.work.holds_back(1):
+        return _add_after_block(api, raw)
     return _add(api, *decode_transaction(raw))  # without a task, because there is nothing to wait for
+
+
+async def _add_after_block(api: Api, raw: bytes) -> str:
+    await api.backend.chain.work.wait()
+    return _add(api, *decode_transaction(raw))
 
 
 async def send_encoded(api: Api, raw: bytes) -> str:

@@ -15,6 +15,7 @@ ASYNC_PLACES = (
     "node.web",
     "node.chain.payloads",
     "node.chain.head",
+    "node.chain.block_work",
     "node.chain.chain",
     "node.chain.ledger",
     "node.chain.pinned_facts",

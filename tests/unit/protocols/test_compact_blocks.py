@@ -218,7 +218,7 @@ def test_transactions_are_sent_to_each_peer_once() -> None:
             return network.world.run(answer)  # type: ignore[no-any-return]
 
         assert ask(1, name + bytes([0, 0, 0, 1, 0, 0, 0, 4])) == rlp.encode(
-            [sent.transactions[1].encode(), sent.transactions[4].encode()]
+            [sent.transactions[1], sent.transactions[4]]
         )
         for peer, payload in (
             (1, name + bytes([0, 0, 0, 1])),  # for the second time

@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+from evmesh.node.chain import block_work
 from tests.unit.rpc.conftest import Devnet
 
 
@@ -26,6 +27,18 @@ async def test_a_timeout_names_the_hash_and_leaves_the_transaction(devnet: Devne
     error = await devnet.error("eth_sendRawTransactionSync", "0x" + tx.encode().hex(), "0x1")
     assert error["code"] == 4
     assert error["data"] == "0x" + tx.hash.hex()
+    assert tx.hash in devnet.pool
+
+
+async def test_a_flood_waits_for_the_work_on_a_block(devnet: Devnet, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(block_work, "WAIT_SECONDS_MAX", 3600)
+    monkeypatch.setattr(block_work, "PASSING", 0)
+    tx = devnet.signed()
+    async with devnet.chain.work:
+        waiting = asyncio.ensure_future(devnet.ask("eth_sendRawTransaction", "0x" + tx.encode().hex()))
+        await asyncio.sleep(0)
+        assert await devnet.ask("txpool_status") == {"pending": "0x0", "queued": "0x0"}
+    assert await waiting == "0x" + tx.hash.hex()
     assert tx.hash in devnet.pool
 
 
