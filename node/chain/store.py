@@ -24,8 +24,8 @@ CACHED_HEADERS: Final = 1024
 CANONICAL_KEPT: Final = 256
 """The newest canonical headers, which can be found by number without the database."""
 NAMED_KEPT: Final = 4_096
-CACHED_TRANSACTIONS: Final = 8_192
-"""Transactions in all cached blocks, and receipts in all cached lists of receipts (about 2 KB each)."""
+CACHED_TRANSACTIONS: Final = 6_144
+"""Transactions in all cached blocks, and receipts in all cached lists of receipts (about 1 KB each)."""
 STATE_FROM: Final = "state-from"
 BLOCKS_FROM: Final = "blocks-from"
 
@@ -35,11 +35,11 @@ class CorruptDatabase(RuntimeError):
 
 
 def _weight_of_block(block: Block) -> int:
-    return len(block.transactions) + 16
+    return len(block.transactions) + 4
 
 
 def _weight_of_receipts(receipts: tuple[Receipt, ...]) -> int:
-    return len(receipts) + 16
+    return len(receipts) + 4
 
 
 class ChainStore:

@@ -215,7 +215,8 @@ class LmdbDatabase:
             self._last_page = last_page
         self._pending, self._pending_bytes = {}, 0
         self._entries_used += len(ordered)
-        if self._entries_used >= ENTRIES_BETWEEN_LOOKS:  # a look takes longer than a small write
+        # a look takes longer than a small write, unless that waits for the disk
+        if self._synced or self._entries_used >= ENTRIES_BETWEEN_LOOKS:
             self._entries_used = 0
             mapped_files.let_go(self._data_file)
 

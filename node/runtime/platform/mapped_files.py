@@ -15,7 +15,7 @@ from typing import Final
 
 from evmesh.node.runtime.platform import system
 
-RESIDENT_MAX: Final = 32 * 2**20
+RESIDENT_MAX: Final = 24 * 2**20
 """The limit for mapped files in bytes. Python and its libraries use about 14 MB of it."""
 _MADV_DONTNEED: Final = 4
 

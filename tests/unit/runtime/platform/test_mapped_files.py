@@ -19,7 +19,7 @@ VALUE = bytes(range(250)) * 16
 
 def filled(path: Path, count: int = 4_000) -> LmdbDatabase:
     """16 MB, all of them read once."""
-    database = LmdbDatabase(path)
+    database = LmdbDatabase(path, synced=False)
     batch = Batch()
     for number in range(count):
         batch.put(number.to_bytes(4, "big"), VALUE)
