@@ -49,6 +49,8 @@ class LogFilter:
         """Whether the log has one of the addresses and the topics."""
         if self.addresses and log.address not in self.addresses:
             return False
+        if not self.topics:
+            return True
         if len(self.topics) > len(log.topics):
             return False
         return all(not wanted or topic in wanted for wanted, topic in zip(self.topics, log.topics, strict=False))
@@ -70,6 +72,10 @@ def logs_of_block(store: ChainStore, header: Header, wanted: LogFilter) -> list[
     """Matching logs of one stored block, in order."""
     if not _may_match(int.from_bytes(header.logs_bloom, "big"), wanted.bits()):
         return []
+    return _matching_logs(store, header, wanted)
+
+
+def _matching_logs(store: ChainStore, header: Header, wanted: LogFilter) -> list[FoundLog]:
     found: list[FoundLog] = []
     # transfer logs (EIP-7708) fill the bloom filter, so most blocks may match: read transactions only for a match
     block: Block | None = None
@@ -112,7 +118,7 @@ class LogSearch:
                 if first <= number <= last and _may_match(bloom, bits):
                     header = self._store.header(block_hash)
                     if header is not None:
-                        yield logs_of_block(self._store, header, wanted)
+                        yield _matching_logs(self._store, header, wanted)
             yield []
 
     def _section(self, start: int, last: int) -> tuple[_Bloom, ...]:

@@ -193,7 +193,7 @@ def log(value: Log, where: Header, transaction_hash: Hash32, index: int, log_ind
     """A log. ``log_index`` is its index in the block."""
     return {
         "address": to_data(value.address),
-        "topics": [to_data(topic) for topic in value.topics],
+        "topics": list(map(to_data, value.topics)),
         "data": to_data(value.data),
         "blockNumber": to_quantity(where.number),
         "transactionHash": to_data(transaction_hash),
