@@ -2,15 +2,22 @@
 
 from __future__ import annotations
 
+import atexit
+import gc
 import sys
 from collections.abc import Sequence
+from typing import Final
 
 from evmesh.network import interrupts
+
+GC_THRESHOLD: Final = 50_000
+"""The number of new objects before a garbage collection. Imports make many objects and hardly any garbage."""
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
     """Run the command line and exit."""
     words = list(sys.argv[1:] if arguments is None else arguments)
+    gc.set_threshold(GC_THRESHOLD)
     with interrupts.Loading():
         # not at the top: Ctrl-C must be handled before large modules are imported
         from evmesh.network.cli import program
@@ -20,6 +27,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
     except KeyboardInterrupt:  # a second Ctrl-C, during the handling of the first
         code = interrupts.EXIT_CODE
     interrupts.end_at_once()
+    atexit.register(gc.freeze)  # or Python would search all objects for garbage before it exits
     sys.exit(code)
 
 

@@ -32,6 +32,8 @@ from pathlib import Path
 from types import FrameType
 from typing import Any
 
+from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
+
 from evmesh.network.cluster import process
 from evmesh.network.cluster.warm_server import DEFAULT_ENTRY
 from evmesh.node.evm.native import choice, object_file
@@ -179,12 +181,14 @@ def main(entry: str = DEFAULT_ENTRY) -> int:
     # output of the nodes must not be mixed with replies
     requests, replies = os.dup(0), os.dup(1)
     os.dup2(2, 1)
+    gc.disable()  # imports make many objects and hardly any garbage
     if processes.NODES_ARE_FORKS:
         for module in (entry.partition(":")[0], *PRELOADED):
             importlib.import_module(module)
+        X25519PrivateKey.from_private_bytes(bytes(32))  # the first key sets up OpenSSL, which each node would repeat
     prepare_machine(lambda line: _tell(replies, {"op": "busy", "line": line}))
-    gc.collect()
     gc.freeze()  # so that the garbage collector does not change, and so copy, the shared pages
+    gc.enable()
     child = ForkServer(requests, replies, entry).serve()
     if child is None:
         return 0
