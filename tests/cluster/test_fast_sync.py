@@ -1,5 +1,7 @@
 """Real nodes: one loses its disk, joins by a state over narrow links, is killed in the middle, and is whole again."""
 
+import os
+import signal
 import time
 import urllib.request
 
@@ -8,6 +10,7 @@ import pytest
 from evmesh.network.client import RpcError
 from evmesh.network.cluster.observer import compare
 from evmesh.network.cluster.readiness import wait_height, wait_until
+from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.wallet import Fees, build, wait_included
 
 FEES = Fees(10**11, 10**9)
@@ -67,6 +70,8 @@ def test_a_lost_disk_is_filled_from_a_state_also_through_kill_9(shell, engine):
     wait_until(lambda: _fetched(n3.url) > 800, 60, "some of the state is there")
     assert n3.call("eth_syncing")["currentBlock"] == "0x0"
     assert n3.call("evmesh_status")["role"] == "joining"
+    # on a busy machine the node would have the whole state before the next command has started
+    os.kill(RunDirectory(cluster.run_dir).record("n3").pid, signal.SIGSTOP)
     assert cluster.run("kill", "n3")[0] == 0
     assert cluster.run("link", "n3", "all", "--clear")[0] == 0
     began = time.monotonic()
