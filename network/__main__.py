@@ -27,6 +27,9 @@ def main(arguments: Sequence[str] | None = None) -> None:
     except KeyboardInterrupt:  # a second Ctrl-C, during the handling of the first
         code = interrupts.EXIT_CODE
     interrupts.end_at_once()
+    # After a Ctrl-C inside exec, which dataclasses use, "python -m" ends by the signal and drops the exit code, even if
+    # the exception was handled. The next exec makes it forget that.
+    exec("")
     atexit.register(gc.freeze)  # or Python would search all objects for garbage before it exits
     sys.exit(code)
 

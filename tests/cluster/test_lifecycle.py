@@ -6,6 +6,8 @@ import os
 import re
 import signal
 import socket
+import subprocess
+import sys
 import tempfile
 import time
 import urllib.request
@@ -67,6 +69,16 @@ def test_foreground_and_ctrl_c(shell):
     assert "--resume" in errors
     with pytest.raises(OSError):
         urllib.request.urlopen(page)
+
+
+def test_ctrl_c_while_a_dataclass_is_made_has_the_usual_exit_code(tmp_path):
+    (tmp_path / "interrupted.py").write_text(
+        "from evmesh.network import __main__\n"
+        "from evmesh.network.cli import program\n"
+        "program.run = lambda words: exec('raise KeyboardInterrupt')\n"
+        "__main__.main()\n"
+    )
+    assert subprocess.run([sys.executable, "-m", "interrupted"], cwd=tmp_path).returncode == 130
 
 
 def test_ctrl_c_twice_is_at_once(shell):
