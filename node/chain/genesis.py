@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import KW_ONLY, field, replace
 from typing import Any, Final
 
 from evmesh.node.crypto.hashes import EMPTY_LIST_KECCAK, EMPTY_TRIE_ROOT, keccak256
@@ -21,6 +21,7 @@ from evmesh.node.execution.fees import INITIAL_BASE_FEE
 from evmesh.node.execution.header import EXTRA_DATA_MAX, GAS_LIMIT_MAX
 from evmesh.node.forks.schedule import ForkSchedule
 from evmesh.node.primitives import foreign_json
+from evmesh.node.primitives.foreign_json import GENESIS_BYTES_MAX
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.hexadecimal import HexError, from_data
 from evmesh.node.primitives.scalars import U64_MAX, U256_MAX, ZERO_ADDRESS, ZERO_HASH, Address, Hash32
@@ -35,7 +36,6 @@ from evmesh.node.types.operations import CODE_BYTES_MAX
 from evmesh.node.types.receipts import EMPTY_BLOOM
 from evmesh.node.types.transactions import UNSIGNED
 
-GENESIS_BYTES_MAX: Final = 256 * 1024 * 1024
 MINING: Final = ("demand", "interval", "mixed", "off")
 """When a development chain makes blocks: where a transaction waits, every ``blockTimeMs``, or when a user says so."""
 MESSAGE_MAX: Final = 240
@@ -108,10 +108,11 @@ class Pin:
     """The nodes' clock (seconds) when the chain's clock showed the genesis timestamp; 0 if both are the same."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen
 class Genesis:
     """The contents of a genesis file: fork schedule, header fields, accounts, consensus rules."""
 
+    _: KW_ONLY
     config: Mapping[str, Any]
     schedule: ForkSchedule
     chain_id: int

@@ -6,8 +6,9 @@ EIP that set it, and what the price is for.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final
+
+from evmesh.node.primitives.frozen import guarded
 
 PAID_BEFORE_CODE: Final = frozenset(
     (
@@ -19,7 +20,7 @@ PAID_BEFORE_CODE: Final = frozenset(
 """Prices that execution/ charges or refunds. Virtual machines do not use them."""
 
 
-@dataclass(frozen=True, slots=True)
+@guarded
 class GasSchedule:
     """The prices of one fork."""
 

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, fields, replace
+from dataclasses import KW_ONLY, fields, replace
 from typing import Any, Final
 
 from evmesh.node.evm.gas_schedule import PAID_BEFORE_CODE, GasSchedule
 from evmesh.node.evm.instruction import InstructionSet
+from evmesh.node.primitives.frozen import guarded
 from evmesh.node.primitives.scalars import Address
 from evmesh.node.types.blocks import LATER_FIELDS, later_fields
 
@@ -15,7 +16,7 @@ GAS_PER_BLOB: Final = 2**17
 """EIP-4844."""
 
 
-@dataclass(frozen=True, slots=True)
+@guarded
 class Precompile:
     """A precompiled contract.
 
@@ -27,7 +28,7 @@ class Precompile:
     run: Callable[[bytes], bytes | None]
 
 
-@dataclass(frozen=True, slots=True)
+@guarded
 class BlobRules:
     """Blob parameters (EIP-4844, EIP-7840); counts of blobs, not gas."""
 
@@ -41,7 +42,7 @@ class BlobRules:
     """EIP-7918: 8192 from Osaka; None if the blob base fee has no reserve price."""
 
 
-@dataclass(frozen=True, slots=True)
+@guarded
 class SystemCall:
     """A call by SYSTEM_ADDRESS at the start of a block. ``input``: the header field that it passes."""
 
@@ -50,7 +51,7 @@ class SystemCall:
     """``parent_beacon_block_root`` (EIP-4788) or ``parent_hash`` (EIP-2935)."""
 
 
-@dataclass(frozen=True, slots=True)
+@guarded
 class RequestSource:
     """The contract that the execution requests of one type come from (EIP-7685)."""
 
@@ -60,7 +61,7 @@ class RequestSource:
     """Deposits come from logs (EIP-6110), other requests from a system call (EIP-7002, EIP-7251)."""
 
 
-@dataclass(frozen=True, slots=True)
+@guarded
 class DifficultyRule:
     """How to compute the difficulty of a mined block from its parent's."""
 
@@ -72,10 +73,11 @@ class DifficultyRule:
     """The number of blocks by which the difficulty bomb is delayed (EIP-649, 1234, 2384, 3554, 4345, 5133)."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@guarded
 class EvmRules:
     """A fork's rules for the EVM. Each machine lists the fields that it implements and refuses forks with others."""
 
+    _: KW_ONLY
     gas: GasSchedule
     instructions: InstructionSet
     precompiles: Mapping[Address, Precompile]
@@ -122,10 +124,11 @@ def check_known(rules: EvmRules, known: frozenset[str], machine: str) -> None:
         raise UnknownRule(f"the {machine} EVM has no code for {', '.join(unknown)}")
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@guarded
 class Spec:
     """The rules of one fork. Defaults are today's rules; old forks override them."""
 
+    _: KW_ONLY
     name: str
     evm: EvmRules
     transaction_types: tuple[int, ...]

@@ -6,7 +6,7 @@ It uses the same ``BlockRun`` as ``apply_block``, so that the proposer and the o
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from dataclasses import KW_ONLY
 from typing import Final
 
 from evmesh.node.evm.machine import VirtualMachine
@@ -37,10 +37,11 @@ ITEM_PREFIX: Final = 4
 """The longest RLP prefix of an item that fits into a block."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen
 class PayloadAttributes:
     """The fields of a new block that consensus prescribes. ``timestamp`` in seconds."""
 
+    _: KW_ONLY
     timestamp: int
     prev_randao: Hash32
     coinbase: Address

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import KW_ONLY
 from typing import Final, Protocol
 
 from evmesh.node.evm.machine import VirtualMachine
@@ -58,10 +58,11 @@ class NextFields:
 AS_RULED: Final = NextFields()
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen
 class Parent:
     """The parent of a new block, the state after it, and access to older blocks."""
 
+    _: KW_ONLY
     header: Header
     view: StateView
     nodes: NodeSource

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import KW_ONLY, replace
 from typing import Any
 
 from evmesh.node.evm.message import BlockEnvironment
 from evmesh.node.evm.spec import Spec
+from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Address, Hash32
 
 
@@ -15,10 +16,11 @@ class OverrideError(ValueError):
     """The overrides contradict each other. The message is geth's."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen
 class BlockOverrides:
     """The block fields to override; None keeps the block's own. Fees in wei per gas, ``time`` in seconds."""
 
+    _: KW_ONLY
     number: int | None = None
     difficulty: int | None = None
     time: int | None = None

@@ -8,7 +8,7 @@ Without ``validation`` it ignores fees, nonces and signatures. It stores nothing
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import KW_ONLY, replace
 from enum import Enum, auto
 from typing import Final
 
@@ -65,10 +65,11 @@ class SimulationError(Exception):
 _NO_OVERRIDES: Final = BlockOverrides()
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen
 class SimulatedBlock:
     """A requested block. ``moves``: for each overridden account the new address of its precompile, or None."""
 
+    _: KW_ONLY
     overrides: BlockOverrides = _NO_OVERRIDES
     beacon_root: Hash32 | None = None
     withdrawals: tuple[Withdrawal, ...] = ()
@@ -93,10 +94,11 @@ class SimulatedResult:
     calls: Sequence[SimulatedCall]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen
 class SimulationSetup:
     """The real block that the simulation continues, and its state. ``spec_of`` returns the rules for a header."""
 
+    _: KW_ONLY
     header: Header
     view: StateView
     nodes: NodeSource

@@ -1,4 +1,4 @@
-"""Reads JSON from outside, with a limit for nesting."""
+"""Reads JSON from outside, with limits."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import Any, Final
 
 DEPTH_MAX: Final = 5_000
 """The maximum depth. Much deeper JSON crashes Python 3.11, and libraries such as py_ecc raise Python's own limit."""
+GENESIS_BYTES_MAX: Final = 256 * 1024 * 1024
 
 
 def loads(text: str | bytes, **options: Any) -> Any:

@@ -6,10 +6,11 @@ overridden(view, overrides) -> OverlayView, which is read like any other view
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import KW_ONLY
 from typing import Final
 
 from evmesh.node.crypto.hashes import EMPTY_TRIE_ROOT, keccak256
+from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.state.account import Account
 from evmesh.node.state.diff import StateDiff
@@ -20,10 +21,11 @@ _SOME_STORAGE: Final = Hash32(keccak256(b"storage that no trie holds"))
 """Used as the storage root of changed accounts. Callers only compare it with the root of empty storage."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen
 class AccountOverride:
     """The changes of an account; None keeps a field. ``state`` replaces all slots, ``state_diff`` only those in it."""
 
+    _: KW_ONLY
     balance: int | None = None
     nonce: int | None = None
     code: bytes | None = None

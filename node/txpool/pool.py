@@ -6,7 +6,7 @@ Limits: transactions and bytes in total, transactions and queued transactions pe
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import KW_ONLY
 from itertools import filterfalse
 
 from evmesh.node.crypto.hashes import EMPTY_KECCAK
@@ -27,10 +27,11 @@ from evmesh.node.types.invalid import InvalidTransaction
 from evmesh.node.types.transactions import BLOB, SET_CODE, UNSIGNED, Transaction
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen
 class PoolConfig:
     """The pool's limits. Sizes in bytes, the tip in wei per gas."""
 
+    _: KW_ONLY
     slots_max: int = 10_000
     """Transactions in the whole pool."""
     bytes_max: int = 64 * 2**20

@@ -7,14 +7,17 @@ differences are in tables with the engines as keys, next to the code that needs 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import KW_ONLY
 from typing import Final
 
+from evmesh.node.primitives.frozen import frozen
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+
+@frozen
 class EngineFacts:
     """The facts about one engine."""
 
+    _: KW_ONLY
     name: str
     """The name in genesis files."""
     title: str = ""

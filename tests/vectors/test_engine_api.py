@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from types import SimpleNamespace
 from typing import Any
 
@@ -16,6 +15,7 @@ from evmesh.node.chain.genesis import ConsensusRules, Genesis
 from evmesh.node.evm.interpreter import Interpreter
 from evmesh.node.execution.block import apply_block
 from evmesh.node.pool_follows import follow, follow_head
+from evmesh.node.primitives.frozen import frozen
 from evmesh.node.rpc.api import make_api
 from evmesh.node.rpc.backend import Backend
 from evmesh.node.rpc.engine import attributes_version
@@ -36,7 +36,7 @@ NOT_TOLD_APART = ("bcMultiChainTest", "bcForkStressTest", "bcTotalDifficultyTest
 """Their blocks are not in the order of one chain."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen
 class CaseGenesis(Genesis):
     """The first block of a fixture, as it stands there."""
 

@@ -1,6 +1,6 @@
 """A machine that does not know a rule of a fork refuses the fork: it never runs as if nothing were new."""
 
-from dataclasses import dataclass, fields, replace
+from dataclasses import fields, replace
 
 import pytest
 
@@ -10,19 +10,20 @@ from evmesh.node.evm.native.rules import rule_values
 from evmesh.node.evm.outcome import Success
 from evmesh.node.evm.spec import EvmRules, UnknownRule
 from evmesh.node.forks import osaka
+from evmesh.node.primitives.frozen import guarded
 from tests.unit.evm.program import RETURN_TOP, program, push
 
 CODE = program(push(7), RETURN_TOP)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@guarded
 class MoreRules(EvmRules):
     """With a rule that no machine knows."""
 
     moon_phase: int = 0
 
 
-@dataclass(frozen=True, slots=True)
+@guarded
 class MorePrices(GasSchedule):
     """With a price that no machine asks."""
 
