@@ -11,12 +11,14 @@ from contextlib import contextmanager
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
+programs = Path(sys.executable).parent
+"""The folder with the command evmesh."""
 
 
 def evmesh(*words: str) -> dict:
     """The JSON document of a command."""
-    command = [sys.executable, "-m", "evmesh.network", *words, "--json"]
-    return json.loads(subprocess.run(command, stdout=subprocess.PIPE, check=True, cwd=ROOT).stdout)
+    command = [programs / "evmesh", *words, "--json"]
+    return json.loads(subprocess.run(command, stdout=subprocess.PIPE, check=True, cwd=programs).stdout)
 
 
 @contextmanager
