@@ -17,10 +17,10 @@ from typing import Any, Final
 from evmesh.network.accounts import checksum_address
 from evmesh.network.failures import BadInput
 from evmesh.network.user_files import number_of, read_json
-from evmesh.node.chain.genesis import GENESIS_BYTES_MAX
 from evmesh.node.execution.header import EXTRA_DATA_MAX
 from evmesh.node.forks.schedule import BLOB_SCHEDULE_NAMES, NUMBERED_FORKS, TIMED_FORKS
 from evmesh.node.primitives import rlp
+from evmesh.node.primitives.foreign_json import GENESIS_BYTES_MAX
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.hexadecimal import HexError, from_data
 from evmesh.node.primitives.scalars import U256_MAX

@@ -14,9 +14,9 @@ from evmesh.network.failures import BadInput
 from evmesh.network.hardfork import parse_hardfork
 from evmesh.network.manifest import Manifest
 from evmesh.network.user_files import number_of, read_json
-from evmesh.node.chain.genesis import GENESIS_BYTES_MAX
 from evmesh.node.consensus.validator_contract import VALIDATOR_CONTRACT, initial_storage
 from evmesh.node.consensus.validators import Validator, ValidatorSet
+from evmesh.node.primitives.foreign_json import GENESIS_BYTES_MAX
 from evmesh.node.primitives.scalars import ZERO_ADDRESS, Address
 from evmesh.node.types.engines import ENGINES
 

@@ -31,9 +31,8 @@ from evmesh.network.failures import BadInput, Busy, Failure
 from evmesh.network.hardfork import parse_hardfork
 from evmesh.network.manifest import Manifest
 from evmesh.network.user_files import number_of
-from evmesh.node.consensus.journal import NEW_KEYS_FILE
 from evmesh.node.execution.fees import INITIAL_BASE_FEE
-from evmesh.node.keys import KeyFileError, read_key, write_key
+from evmesh.node.keys import NEW_KEYS_FILE, KeyFileError, read_key, write_key
 from evmesh.node.p2p.identity import Identity
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Address

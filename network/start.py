@@ -20,11 +20,10 @@ in this process in virtual time, determined by ``seed``.
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 from evmesh.network.cluster.warm_server import WarmServer
 from evmesh.network.failures import BadInput, Failure
@@ -33,6 +32,8 @@ from evmesh.network.lab.net import Contract, Net
 
 PLACES: Final = ("processes", "simulator", "compose")
 """Where a network can run."""
+
+Result = TypeVar("Result")
 
 
 def start(
@@ -89,7 +90,7 @@ class Network:
         # the simulator can only use one thread; several threads can use real nodes
         self._pool = ThreadPoolExecutor(self._threads, thread_name_prefix="evmesh")
         try:
-            self._net = await asyncio.get_running_loop().run_in_executor(self._pool, self._start)
+            self._net = await _in_thread(self._pool, self._start)
         except BaseException:
             self._pool.shutdown(wait=False)
             raise
@@ -100,9 +101,15 @@ class Network:
         if net is None or pool is None:
             return
         try:
-            await asyncio.get_running_loop().run_in_executor(pool, lambda: net.close(check=error is None))
+            await _in_thread(pool, lambda: net.close(check=error is None))
         finally:
             pool.shutdown(wait=False)
+
+
+async def _in_thread(pool: ThreadPoolExecutor, function: Callable[[], Result]) -> Result:
+    import asyncio  # not at the top: only programs with an event loop need it, and they have loaded it
+
+    return await asyncio.get_running_loop().run_in_executor(pool, function)
 
 
 class _Awaited:
@@ -123,7 +130,7 @@ class _Awaited:
             def call() -> Any:
                 return found(*plain, **named)
 
-            result = await asyncio.get_running_loop().run_in_executor(self._pool, call)
+            result = await _in_thread(self._pool, call)
             return _Awaited(result, self._pool) if isinstance(result, Contract) else result
 
         return run
@@ -142,7 +149,7 @@ class AsyncNet(_Awaited):
     async def rpc(self, which: Node | int | str, method: str, *parameters: Any) -> Any:
         """Make a JSON-RPC call to a node and return its result. Raises RpcError, NodeUnreachable."""
         node = self[which]
-        return await asyncio.get_running_loop().run_in_executor(self._pool, lambda: node.rpc(method, *parameters))
+        return await _in_thread(self._pool, lambda: node.rpc(method, *parameters))
 
 
 __all__ = ["PLACES", "AsyncNet", "Contract", "Failure", "Net", "Network", "Node", "start"]

@@ -22,12 +22,11 @@ from evmesh.node.chain.chain import WrongGenesis
 from evmesh.node.chain.genesis import Genesis, GenesisError
 from evmesh.node.chain.store import CorruptDatabase
 from evmesh.node.config import ConfigError, NodeConfig, load_config
-from evmesh.node.consensus.journal import NEW_KEYS_FILE
 from evmesh.node.datadir import DATABASE_FOLDER, ChainServer, DataDir, EngineAddress, read_genesis
 from evmesh.node.evm.native import choice
 from evmesh.node.execution_client import ExecutionClient
 from evmesh.node.joining import Joining
-from evmesh.node.keys import KeyFileError, read_key, read_keys, write_key
+from evmesh.node.keys import NEW_KEYS_FILE, KeyFileError, read_key, read_keys, write_key
 from evmesh.node.node import Node, WrapEngine
 from evmesh.node.pool_journal import FILE_NAME as JOURNAL_FILE
 from evmesh.node.primitives.visible_text import visible

@@ -18,7 +18,7 @@ from evmesh.node.evm.native.choice import NoSuchMachine, read_choice
 from evmesh.node.execution.header import EXTRA_DATA_MAX
 from evmesh.node.primitives.encodings import EncodingError, decode_text
 from evmesh.node.primitives.frozen import frozen
-from evmesh.node.runtime.transport import split_address
+from evmesh.node.runtime.addresses import split_address
 from evmesh.node.telemetry.logs import LEVELS
 
 POOL_ORDERS: Final = ("fees", "fifo")

@@ -18,15 +18,15 @@ from typing import Any, Final
 
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.feed import NewHead, News
-from evmesh.node.chain.genesis import GENESIS_BYTES_MAX, Genesis, GenesisError, parse_genesis
+from evmesh.node.chain.genesis import Genesis, GenesisError, parse_genesis
 from evmesh.node.chain.ledger import Ledger
 from evmesh.node.chain.pinned_facts import PinnedFacts
 from evmesh.node.config import ConfigError
 from evmesh.node.evm.native import choice
 from evmesh.node.pool_follows import follow, follow_head
+from evmesh.node.primitives.foreign_json import GENESIS_BYTES_MAX
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.rpc.backend import Backend
-from evmesh.node.rpc.engine_port import EnginePort
 from evmesh.node.rpc.server import ServerConfig
 from evmesh.node.rpc.service import RpcService
 from evmesh.node.runtime.runtime import Runtime
@@ -155,7 +155,11 @@ class ChainServer:
             config,
             Metrics(),
         )
-        self.engine = None if engine is None else EnginePort(self.rpc.api, engine.host, engine.port, engine.secret)
+        self.engine = None
+        if engine is not None:
+            from evmesh.node.rpc.engine_port import EnginePort  # not at the top: nodes of a network never need it
+
+            self.engine = EnginePort(self.rpc.api, engine.host, engine.port, engine.secret)
 
     def _on_news(self, news: News) -> None:
         follow(self.pool, self._directory.chain, news)

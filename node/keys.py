@@ -11,6 +11,8 @@ from evmesh.node.primitives.encodings import EncodingError, decode_text
 from evmesh.node.runtime.platform import system
 
 KEYS_MAX: Final = 1024
+NEW_KEYS_FILE: Final = "new-keys"
+"""An empty file with this name in the folder of a new database says that the node's keys have signed nothing yet."""
 
 
 class KeyFileError(ValueError):

@@ -15,7 +15,7 @@ import click
 from evmesh.network.cli.banner import banner
 from evmesh.network.cli.output import Output, with_tilde
 from evmesh.network.cli.status_table import status_rows
-from evmesh.network.cluster import capacity, companion, leftovers, links, port_holders, ports, run_directory
+from evmesh.network.cluster import companion, leftovers, links, port_holders, ports, run_directory
 from evmesh.network.cluster.observer import observe
 from evmesh.network.cluster.run_directory import NetworkFile, NodeEntry, RunDirectory
 from evmesh.network.cluster.supervisor import Supervisor
@@ -127,8 +127,11 @@ def _start_and_watch(
     if network.host in ("0.0.0.0", "::"):
         out.progress(f"warning: {network.host} lets everyone who can reach this machine use these public keys")
     # networks with the default limit rarely fill their blocks
-    if evms and network.gas_limit > Manifest().gas_limit and (less := capacity.warning(network, evms[-1])):
-        out.progress(f"warning: {less}")
+    if evms and network.gas_limit > Manifest().gas_limit:
+        from evmesh.network.cluster import capacity  # not at the top: it loads the types of consensus
+
+        if less := capacity.warning(network, evms[-1]):
+            out.progress(f"warning: {less}")
     first = network.nodes[0]
     out.line()
     out.line(f"Listening on {ports.address(first.http_host, first.http_port)}")  # tools search for exactly this line

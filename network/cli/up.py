@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 from contextlib import closing
 from pathlib import Path
 from typing import Any
@@ -52,6 +53,7 @@ def up(manifest_file: Path | None, detach: bool, clean: bool, resume: bool, as_j
         with Loading(server.close):
             # not at the top: the fork server loads its modules on another core meanwhile
             from evmesh.network.cli.start import up as start
+        gc.freeze()  # modules are no garbage, and searching them takes a tenth of this command's time
 
         source = click.get_current_context().get_parameter_source
         given: dict[str, Any] = {}

@@ -43,8 +43,8 @@ from evmesh.node.runtime.platform import processes
 
 RunNode = Callable[[Path], int]
 
-PRELOADED = ("evmesh.network.cluster.link_process", "evmesh.network.cluster.judge_process")
-"""Programs that each network starts before its nodes are ready. The page imports its modules itself."""
+PRELOADED = ("evmesh.network.cluster.link_process", "evmesh.network.cluster.judge_process", "encodings.idna")
+"""Programs that each network starts, and the codec that Python loads in each process for the first host name."""
 
 
 def load_entry(entry: str) -> RunNode:
@@ -191,7 +191,7 @@ def main(entry: str = DEFAULT_ENTRY) -> int:
     gc.enable()
     child = ForkServer(requests, replies, entry).serve()
     if child is None:
-        return 0
+        os._exit(0)  # the supervisor waits, and Python would first free all modules one by one
     named, config = child
     return load_entry(named)(config)
 

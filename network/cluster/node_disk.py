@@ -5,10 +5,9 @@ from __future__ import annotations
 import os
 import shutil
 import time
+from contextlib import closing
 from pathlib import Path
 from typing import Final
-
-import lmdb
 
 from evmesh.network.cluster.process import ProcessRecord
 from evmesh.network.cluster.run_directory import RunDirectory
@@ -16,8 +15,7 @@ from evmesh.network.failures import Busy, Failure
 from evmesh.network.patience import patient
 from evmesh.node.runtime.platform import limits
 from evmesh.node.storage import schema
-from evmesh.node.storage.database import Batch, DatabaseLocked
-from evmesh.node.storage.lmdb_database import LmdbDatabase
+from evmesh.node.storage.database import Batch, Database, DatabaseLocked
 
 LOCK_SECONDS: Final = 5.0
 TORN_RECORD: Final = (1000).to_bytes(4, "big") + b"the power went while this was being writt"
@@ -61,6 +59,8 @@ def copy_database(run: RunDirectory, node: str, target: Path, stopped: bool = Fa
 
     ``stopped``: the process is paused (SIGSTOP), and may hold LMDB's lock. Nobody writes meanwhile.
     """
+    import lmdb  # not at the top: each start of a network imports this module, and few break a disk
+
     target.mkdir(mode=0o700, exist_ok=True)
     try:
         source = str(run.database_dir(node))
@@ -94,20 +94,22 @@ def _limit_files(record: ProcessRecord, limit: int | None) -> None:
         raise Failure("this system cannot limit another process's files", "a full disk needs Linux")
 
 
-def _open(run: RunDirectory, node: str) -> LmdbDatabase:
+def _open(run: RunDirectory, node: str) -> closing[Database]:
+    from evmesh.node.storage.lmdb_database import LmdbDatabase  # see copy_database
+
     if not os.path.exists(run.database_dir(node) / "data.mdb"):
         raise Failure(f"{node} has no database", f"start it first: evmesh restart {node}")
     deadline = time.monotonic() + patient(LOCK_SECONDS)
     while True:
         try:
-            return LmdbDatabase(run.database_dir(node))
+            return closing(LmdbDatabase(run.database_dir(node)))
         except DatabaseLocked as locked:  # a process that was just killed may not have closed its files yet
             if time.monotonic() > deadline:
                 raise Busy(f"{node}'s database is in use", "stop the node first", path=str(locked.filename)) from None
             time.sleep(0.02)
 
 
-def _last_record(database: LmdbDatabase) -> int | None:
+def _last_record(database: Database) -> int | None:
     """The sequence number of the last record. Ignores the first one, which only identifies the log."""
     for key, _ in database.iterate(schema.CONSENSUS_LOG, reverse=True):
         sequence = int.from_bytes(key[len(schema.CONSENSUS_LOG) :], "big")

@@ -1,12 +1,14 @@
 """The process that serves the cluster page: ``… process RUN_DIR``.
 
-It ends on request, or when no node has run for a while.
+It listens at once, but loads the server for the first visitor: that takes as long as the start of all nodes, and nobody
+looks at most networks. It ends on request, or when no node has run for a while.
 """
 
 from __future__ import annotations
 
 import asyncio
 import gc
+import socket
 import sys
 from pathlib import Path
 
@@ -14,23 +16,35 @@ from evmesh.network.cluster.companion import COMPANION_PAGE
 from evmesh.network.cluster.idle import wait_for_end
 from evmesh.network.cluster.run_directory import PAGE_HOST, RunDirectory
 from evmesh.network.failures import EXIT_BUSY
-from evmesh.network.page.server import PageServer
 from evmesh.network.say import say
 from evmesh.node.runtime.platform import processes
 
 
 async def serve(run: RunDirectory, port: int) -> int:
     """Run until SIGTERM, or until no node has run for a minute. Returns the exit code."""
-    server = PageServer(run, port)
     try:
-        await server.start()
+        listener = socket.create_server((PAGE_HOST, port))
     except OSError as error:
         say(f"error: {PAGE_HOST}:{port}: {error.strerror or error}", sys.stderr)
         return EXIT_BUSY
-    try:
-        await wait_for_end(run)
-    finally:
-        await server.stop()
+    with listener:
+        loop, woken = asyncio.get_running_loop(), asyncio.Event()
+        end = loop.create_task(wait_for_end(run))
+        end.add_done_callback(lambda _: woken.set())
+        loop.add_reader(listener, woken.set)
+        await woken.wait()
+        loop.remove_reader(listener)
+        if end.done():
+            await end
+            return 0
+        from evmesh.network.page.server import PageServer  # only now, for the first visitor
+
+        server = PageServer(run, port)
+        await server.start(listener)
+        try:
+            await end
+        finally:
+            await server.stop()
     return 0
 
 

@@ -19,6 +19,7 @@ import asyncio
 import contextlib
 import html
 import secrets
+import socket
 import sys
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -30,7 +31,7 @@ from aiohttp import web
 
 from evmesh.network.client import NodeUnreachable
 from evmesh.network.cluster.companion import COMPANION_PAGE, log_of
-from evmesh.network.cluster.run_directory import PAGE_HOST, RunDirectory
+from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import BadInput, Failure, TimedOut
 from evmesh.network.page.actions import Actions
 from evmesh.network.page.calls import Calls
@@ -112,17 +113,13 @@ class PageServer:
         app.router.add_post("/api/send", self._posted(self._calls.send))
         return app
 
-    async def start(self) -> None:
-        """Listen on loopback. Raises OSError."""
+    async def start(self, listener: socket.socket) -> None:
+        """Answer the connections to a socket that listens at the page's port."""
         self._runner = web.AppRunner(
             self.application(), access_log=None, handle_signals=False, shutdown_timeout=SHUTDOWN_SECONDS
         )
         await self._runner.setup()
-        try:
-            await web.TCPSite(self._runner, PAGE_HOST, self._port).start()
-        except OSError:
-            await self.stop()
-            raise
+        await web.SockSite(self._runner, listener).start()
 
     async def stop(self) -> None:
         """End all streams and stop listening."""

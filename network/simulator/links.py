@@ -23,6 +23,7 @@ from evmesh.network.faults.link_policy import NS_PER_MS, LinkPolicy
 from evmesh.network.simulator.entropy import seeded_random
 from evmesh.network.simulator.event_loop import VirtualTimeLoop
 from evmesh.network.simulator.trace import Trace
+from evmesh.node.runtime.addresses import split_address
 from evmesh.node.runtime.transport import (
     FRAME_BYTES_MAX,
     WRITE_BUFFER_BYTES,
@@ -31,7 +32,6 @@ from evmesh.node.runtime.transport import (
     Listener,
     OnConnection,
     OnFrame,
-    split_address,
 )
 
 WINDOW_BYTES: Final = 2 * WRITE_BUFFER_BYTES

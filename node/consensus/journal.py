@@ -23,8 +23,6 @@ from evmesh.node.storage.database import Batch, Database
 
 _BIRTH: Final = b"evmesh consensus log 1"
 _TRUSTED: Final = b"evmesh consensus log 1, trusted"
-NEW_KEYS_FILE: Final = "new-keys"
-"""An empty file with this name in the folder of a new database has the effect of ``mark_new_keys``."""
 _NEW_KEYS: Final = schema.mark("new-keys")
 
 

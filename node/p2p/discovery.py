@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from evmesh.node.p2p.identity import DialAddress, NodeId
+from evmesh.node.runtime.addresses import split_address
 from evmesh.node.runtime.runtime import Entropy
-from evmesh.node.runtime.transport import split_address
 
 ENTRIES_MAX: Final = 1024
 LEARNED_PER_PEER_MAX: Final = 64

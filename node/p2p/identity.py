@@ -7,7 +7,7 @@ from typing import Final, NewType
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey, X25519PublicKey
 
 from evmesh.node.primitives.frozen import frozen
-from evmesh.node.runtime.transport import split_address
+from evmesh.node.runtime.addresses import split_address
 
 NodeId = NewType("NodeId", bytes)
 """An X25519 public key of 32 bytes (RFC 7748)."""

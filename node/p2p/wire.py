@@ -19,7 +19,7 @@ import msgpack
 from evmesh.node.p2p.identity import NODE_ID_BYTES, NodeId
 from evmesh.node.p2p.session import PLAINTEXT_BYTES_MAX
 from evmesh.node.primitives.frozen import frozen
-from evmesh.node.runtime.transport import split_address
+from evmesh.node.runtime.addresses import split_address
 
 PAYLOAD_BYTES_MAX: Final = 12 * 1024 * 1024
 """Enough for a block of 8 MiB (EIP-7934) with its certificate."""

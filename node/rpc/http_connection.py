@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import OrderedDict
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from email.utils import formatdate
 from typing import Any, Final, cast
 
@@ -198,9 +198,9 @@ class HttpConnection(asyncio.Protocol):
         dispatcher: Dispatcher,
         headers: HeaderCache,
         port: HttpPort,
-        aiohttp_protocol: Callable[[], asyncio.Protocol],
+        aiohttp_protocol: Callable[[], Awaitable[asyncio.Protocol | None]],
     ) -> None:
-        """``aiohttp_protocol`` creates the protocol that takes over a connection with an unusual request."""
+        """``aiohttp_protocol`` creates the protocol that takes over a connection with an unusual request, if it can."""
         self._dispatcher = dispatcher
         self._headers = headers
         self._port = port
@@ -272,7 +272,8 @@ class HttpConnection(asyncio.Protocol):
                 return
             body = self._next_body(transport)
             if body is None:
-                transport.resume_reading()
+                if self._task is None:
+                    transport.resume_reading()
                 return
             response = self._dispatcher.begin(body)
             if isinstance(response, bytes):
@@ -287,7 +288,7 @@ class HttpConnection(asyncio.Protocol):
             asyncio.get_running_loop().call_soon(self._answer_requests)
 
     def _next_body(self, transport: asyncio.Transport) -> bytes | None:
-        """Take the next complete body out of the buffer. None if it is incomplete, or if aiohttp has taken over."""
+        """Take the next complete body out of the buffer. None if it is incomplete, or if aiohttp takes over."""
         received = self._received
         end = received.find(_END, 0, HEAD_BYTES_MAX)
         if end < 0:
@@ -310,7 +311,15 @@ class HttpConnection(asyncio.Protocol):
 
     def _hand_over(self, transport: asyncio.Transport) -> None:
         """Hand the connection over to aiohttp, with all bytes that are not answered yet."""
-        protocol = self._aiohttp_protocol()
+        transport.pause_reading()
+        self._task = asyncio.create_task(self._hand_over_later(transport), name="rpc/http")
+
+    async def _hand_over_later(self, transport: asyncio.Transport) -> None:
+        protocol = await self._aiohttp_protocol()
+        self._task = None
+        if protocol is None or self._closing or transport.is_closing():
+            transport.close()
+            return
         received = bytes(self._received)
         self._received.clear()
         self._transport = None

@@ -10,12 +10,13 @@ without a default is required. Clients may send null for a parameter with a defa
 from __future__ import annotations
 
 import inspect
+import sys
 from collections.abc import Callable
 from dataclasses import replace
-from functools import wraps
+from functools import cache, wraps
 from inspect import iscoroutine
 from types import NoneType
-from typing import Annotated, Any, Final, TypeVar, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, Final, TypeVar, get_args, get_origin
 
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.rpc.errors import invalid_params
@@ -163,12 +164,15 @@ dev_method, cheat = DEV_METHODS.method, DEV_METHODS.cheat
 
 
 def _parameters(function: Callable[..., Any]) -> tuple[Parameter, ...]:
-    hints = get_type_hints(function, include_extras=True)
     _, *parameters = inspect.signature(function).parameters.values()
-    return tuple(Parameter(each.name, _parser_for(hints[each.name]), each.default) for each in parameters)
+    module = function.__module__
+    return tuple(Parameter(each.name, _parser_for(module, each.annotation), each.default) for each in parameters)
 
 
-def _parser_for(annotation: Any) -> Parser:
+@cache
+def _parser_for(module: str, written: Any) -> Parser:
+    """For an annotation in a module. Methods repeat a few, and ``get_type_hints`` would evaluate them each time."""
+    annotation = eval(written, vars(sys.modules[module])) if isinstance(written, str) else written
     if NoneType in get_args(annotation):
         annotation = get_args(annotation)[0]
     return annotation.__metadata__[0] if get_origin(annotation) is Annotated else SCALAR_PARSERS[annotation]

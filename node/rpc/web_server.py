@@ -1,13 +1,12 @@
-"""The HTTP server: POST / (JSON-RPC), WebSocket at / and /ws, GET /health, GET /metrics.
+"""The part of the HTTP server that uses aiohttp: WebSocket at / and /ws, GET /health, GET /metrics, unusual POSTs.
 
-Each connection starts as an ``HttpConnection``, which answers the usual JSON-RPC requests. All others are handled here,
-with aiohttp's low-level server and a dictionary of paths.
+It has aiohttp's low-level server and a dictionary of paths. server.py listens, and loads this module for the first
+connection that needs it.
 """
 
 from __future__ import annotations
 
 import asyncio
-import errno
 import logging
 from collections.abc import Awaitable, Callable
 from typing import Any, Final
@@ -15,20 +14,16 @@ from typing import Any, Final
 import orjson
 from aiohttp import web
 
-from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.json_rpc import INVALID_REQUEST
 from evmesh.node.rpc.api import Api
-from evmesh.node.rpc.backend import RpcLimits
 from evmesh.node.rpc.dispatch import Dispatcher, error_answer
 from evmesh.node.rpc.errors import RpcError
 from evmesh.node.rpc.host_check import AccessPolicy
-from evmesh.node.rpc.http_connection import KEEPALIVE_SECONDS, HeaderCache, HttpConnection, HttpPort
+from evmesh.node.rpc.http_connection import KEEPALIVE_SECONDS, HttpPort
 from evmesh.node.rpc.websocket import WebSocketConnections
 from evmesh.node.telemetry.metrics import Metrics
 
 JSON: Final = "application/json"
-SHUTDOWN_SECONDS: Final = 2.0
-BACKLOG: Final = 512
 
 _SILENT: Final = logging.Logger("aiohttp", logging.CRITICAL + 1)
 """aiohttp would log a traceback for every malformed request, so that anybody could fill the node's log."""
@@ -42,62 +37,29 @@ def _wants_websocket(request: web.BaseRequest) -> bool:
     return request.method == "GET" and request.headers.get("Upgrade", "").lower() == "websocket"
 
 
-class PortBusy(OSError):
-    """Another process uses the port."""
-
-
-@frozen
-class ServerConfig:
-    """Address (port 0: any free port), allowed clients and limits of the HTTP server."""
-
-    host: str = "127.0.0.1"
-    port: int = 8545
-    cors_origins: tuple[str, ...] = ()
-    """Origins of web pages that may call every method; see host_check.py."""
-    allowed_hosts: tuple[str, ...] = ()
-    """Names allowed in the Host header, besides private ones; "*" for any."""
-
-
-class _Listener(web.Server):
-    """aiohttp's server, but with connections that start as an HttpConnection."""
-
-    def __init__(
-        self, begin: Callable[[Callable[[], asyncio.Protocol]], asyncio.Protocol], *args: Any, **settings: Any
-    ) -> None:
-        """``begin`` creates a connection's protocol. Its argument is a function that creates aiohttp's protocol."""
-        super().__init__(*args, **settings)
-        self._begin = begin
-
-    def __call__(self) -> asyncio.Protocol:  # type: ignore[override]
-        return self._begin(super().__call__)
-
-
-class RpcServer:
-    """The HTTP server of a node. ``dispatcher`` answers requests without a socket."""
+class WebServer:
+    """Answers the requests of connections that are handed over to it. The arguments are those of ``RpcServer``."""
 
     def __init__(
         self,
         api: Api,
-        config: ServerConfig,
-        limits: RpcLimits,
+        port: HttpPort,
+        policy: AccessPolicy,
+        request_bytes_max: int,
         dispatcher: Dispatcher,
         restricted: Dispatcher,
         metrics: Metrics,
-        guard: Callable[[str | None], str] | None = None,
+        guard: Callable[[str | None], str] | None,
     ) -> None:
-        """``restricted`` answers web pages of other sites.
-
-        ``guard``: returns why an Authorization header does not let a request in, or an empty text.
-        """
-        self.dispatcher = dispatcher
+        self._dispatcher = dispatcher
         self._restricted = restricted
         self._backend = api.backend
-        self._config = config
-        self._request_bytes_max = limits.request_bytes_max
+        self._port = port
+        self._policy = policy
+        self._request_bytes_max = request_bytes_max
         self._metrics = metrics
         self._guard = guard
         self._websocket = WebSocketConnections(api)
-        self._policy = AccessPolicy(config.allowed_hosts, config.cors_origins)
         self._routes: dict[tuple[str, str], Handler] = {
             ("POST", "/"): self._post,
             ("GET", "/"): self._greet,
@@ -106,72 +68,30 @@ class RpcServer:
             ("HEAD", "/health"): self._get_health,
             ("GET", "/metrics"): self._get_metrics,
         }
-        self._runner: web.ServerRunner | None = None
-        self._address = (config.host, config.port)
         self._stopping = False
-        self._header_cache = HeaderCache(self._policy, limits.request_bytes_max)
-        self._aiohttp: web.Server | None = None
-        self._port = HttpPort(limits.connections_max, api.backend.runtime.clock.now_ms, self._aiohttp_connections)
-
-    @property
-    def address(self) -> tuple[str, int]:
-        """Host and port. After ``start`` this is the actual port."""
-        return self._address
-
-    @property
-    def url(self) -> str:
-        """http://host:port."""
-        host, port = self._address
-        return f"http://[{host}]:{port}" if ":" in host else f"http://{host}:{port}"
-
-    async def start(self) -> None:
-        """Open the port. Raises PortBusy, or OSError if this machine does not have the address."""
-        server = _Listener(
-            self._connection,
+        self._aiohttp = web.Server(
             self._handle,
             request_factory=self._request,
             access_log=None,
             logger=_SILENT,
             keepalive_timeout=KEEPALIVE_SECONDS,
         )
-        self._aiohttp = server
-        runner = web.ServerRunner(server, handle_signals=False, shutdown_timeout=SHUTDOWN_SECONDS)
-        await runner.setup()
-        host, port = self._config.host, self._config.port
-        site = web.TCPSite(runner, host, port, backlog=BACKLOG)
-        try:
-            await site.start()
-        except OSError as error:
-            await runner.cleanup()
-            if error.errno == errno.EADDRINUSE:
-                raise PortBusy(
-                    error.errno, f"port {port} on {host} is in use by another program; stop it or choose another port"
-                ) from None
-            raise OSError(error.errno, f"cannot listen on {host}:{port}: {error.strerror or error}") from None
-        self._runner = runner
-        self._address = runner.addresses[0][:2]
-        self._port.watch()
 
-    async def stop(self) -> None:
-        """Accept no new connections, wait for requests in progress, then close. May be called twice."""
+    def protocol(self) -> asyncio.Protocol:
+        """The protocol for one more connection."""
+        return self._aiohttp()
+
+    def connections(self) -> int:
+        """The number of open connections."""
+        return len(self._aiohttp.connections)
+
+    async def close(self, seconds: float) -> None:
+        """Close all connections. Requests in progress have this time to end."""
         self._stopping = True
-        runner, self._runner = self._runner, None
-        if runner is not None:
-            for site in list(runner.sites):
-                await site.stop()
-            await self._websocket.close()
-            await self._port.close(SHUTDOWN_SECONDS)
-            await runner.cleanup()
-
-    # --- requests ---
-
-    def _aiohttp_connections(self) -> int:
-        return 0 if self._aiohttp is None else len(self._aiohttp.connections)
-
-    def _connection(self, aiohttp_protocol: Callable[[], asyncio.Protocol]) -> asyncio.Protocol:
-        if self._guard is not None:
-            return aiohttp_protocol()  # the short way reads no Authorization header
-        return HttpConnection(self.dispatcher, self._header_cache, self._port, aiohttp_protocol)
+        await self._websocket.close()
+        await asyncio.sleep(0)  # so that aiohttp starts the requests that it has just received
+        self._aiohttp.pre_shutdown()
+        await self._aiohttp.shutdown(seconds)
 
     def _request(self, message: Any, payload: Any, protocol: Any, writer: Any, task: Any) -> web.BaseRequest:
         return web.BaseRequest(
@@ -224,7 +144,7 @@ class RpcServer:
 
     def _dispatcher_for(self, request: web.BaseRequest) -> Dispatcher:
         trusted = self._policy.may_develop(request.headers.get("Origin"), request.headers.get("Host"))
-        return self.dispatcher if trusted else self._restricted
+        return self._dispatcher if trusted else self._restricted
 
     @staticmethod
     def _preflight(allowed: str | None) -> web.Response:

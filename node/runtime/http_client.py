@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-import aiohttp
-
 RESPONSE_BYTES_MAX: Final = 64 * 1024 * 1024
 
 
@@ -18,11 +16,15 @@ class HttpClient:
     """Sends requests to a server. Needs a running event loop from the first request on."""
 
     def __init__(self, url: str) -> None:
+        import aiohttp  # not at the top: it takes a third of the time to import a node, and few nodes have a client
+
+        self._aiohttp = aiohttp
         self._url = url
         self._session: aiohttp.ClientSession | None = None
 
     async def post(self, body: bytes, headers: Mapping[str, str], timeout_seconds: float) -> bytes:
         """The body of the response. Raises NoAnswer."""
+        aiohttp = self._aiohttp
         if self._session is None:
             self._session = aiohttp.ClientSession(headers={"Content-Type": "application/json"})
         timeout = aiohttp.ClientTimeout(total=timeout_seconds)

@@ -10,6 +10,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final, Protocol, cast
 
+from evmesh.node.runtime.addresses import split_address
 from evmesh.node.runtime.wakeup import Wakeup
 
 FRAME_BYTES_MAX: Final = 16 * 1024 * 1024
@@ -87,15 +88,6 @@ class Network(Protocol):
     async def dial(self, address: str, timeout_ms: int) -> Connection:
         """Connect to ``host:port``. Raises ConnectionLost if there is no answer in time."""
         ...
-
-
-def split_address(address: str) -> tuple[str, int]:
-    """Split ``host:port`` into a pair. IPv6 hosts are in brackets. Raises ValueError."""
-    host, separator, port = address.rpartition(":")
-    host = host.removeprefix("[").removesuffix("]")
-    if not separator or not host or not port.isdigit() or int(port) > 65535:
-        raise ValueError(f"address {address!r} is not of the form host:port")
-    return host, int(port)
 
 
 class _TcpConnection(asyncio.Protocol):

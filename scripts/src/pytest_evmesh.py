@@ -16,13 +16,16 @@ network.
 
 from __future__ import annotations
 
+import gc
 import importlib
 import os
 import sys
-from collections.abc import Callable, Generator, Iterator
-from contextlib import suppress
+from collections.abc import Callable, Generator, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from hashlib import sha256
+from importlib.machinery import ModuleSpec, PathFinder
 from pathlib import Path
+from types import ModuleType
 from typing import Any
 
 import pytest
@@ -100,7 +103,6 @@ def evmesh_start(
     # imported here, like everything of evmesh, so that runs without networks stay fast
     _make_importable()
     from evmesh.network.cluster.warm_server import WarmServer
-    from evmesh.network.start import start
 
     options = request.config.option
     started: list[Any] = []
@@ -115,6 +117,8 @@ def evmesh_start(
             # one run directory for each network, in the temporary folder of this worker
             home = tmp_path_factory.mktemp("evmesh") / "evmesh"
             home.mkdir()
+        with _without_collections():
+            from evmesh.network.start import start  # only now: the server loads its modules on another core meanwhile
         net = start(
             place,
             options.evmesh_seed if seed is None else seed,
@@ -134,6 +138,18 @@ def evmesh_start(
         net.close(check=False)
     for server in servers:
         server.close()
+
+
+@contextmanager
+def _without_collections() -> Iterator[None]:
+    """For imports: they make many objects and hardly any garbage, and each full collection searches all of pytest."""
+    enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if enabled:
+            gc.enable()
 
 
 def _look_before_it_ends(net: Any, fork: str, looked: list[dict[str, Any]]) -> None:
@@ -203,6 +219,21 @@ def _make_importable() -> None:
     places = [*getattr(package, "__path__", ())]
     if str(here / "evmesh") not in places:
         package.__path__ = [*places, str(here / "evmesh")]
+    if _NotRewritten not in sys.meta_path:
+        sys.meta_path.insert(0, _NotRewritten)
+
+
+class _NotRewritten:
+    """Finds the modules of evmesh before pytest does.
+
+    pytest rewrites the asserts of all packages that come with a plugin. It would compile some hundred modules, and do
+    that in each run if it cannot keep the result.
+    """
+
+    @staticmethod
+    def find_spec(name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
+        """As Python asks every finder; None leaves the module to the next."""
+        return PathFinder.find_spec(name, path, target) if name.startswith("evmesh.") else None
 
 
 @pytest.fixture

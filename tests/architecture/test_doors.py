@@ -1,4 +1,4 @@
-"""Time, chance, sockets and threads come in by node/runtime alone; rpc/server.py and web listen through aiohttp."""
+"""Time, chance, sockets and threads come in by node/runtime alone; only the HTTP server listens by itself."""
 
 from __future__ import annotations
 
@@ -70,9 +70,9 @@ OUTSIDE_METHODS = (
 )
 
 ALLOWED: dict[tuple[str, str], str] = {
-    ("node.rpc.server", "aiohttp"): "the HTTP and WebSocket listener",
+    ("node.rpc.server", "create_server"): "the HTTP and WebSocket listener",
+    ("node.rpc.web_server", "aiohttp"): "the requests that the listener does not read itself",
     ("node.rpc.websocket", "aiohttp"): "the WebSocket half of the listener",
-    ("node.web.routes", "aiohttp"): "static pages mounted on that listener",
     ("node.storage.lmdb_database", "threading"): "a lock: readers on any thread while the map grows under them",
     ("node.__main__", "signal"): "SIGTERM and SIGINT end the process",
 }
@@ -101,7 +101,7 @@ def beside_the_doors(modules: list[Module]) -> list[str]:
                 names = [f"{node.module}.{alias.name}" for alias in node.names]
             elif isinstance(node, ast.Attribute):
                 names = [dotted(node)]
-                if node.attr in OUTSIDE_METHODS:
+                if node.attr in OUTSIDE_METHODS and (module.name, node.attr) not in ALLOWED:
                     wrong.append(f"{module.path}:{node.lineno} uses .{node.attr}")
             else:
                 continue
@@ -174,7 +174,7 @@ def test_what_stays_allowed() -> None:
     text = (
         "import asyncio\nimport os\nx = asyncio.sleep(1)\ny = asyncio.Queue(3)\nz = os.fsync(4)\nw = asyncio.wait_for"
     )
-    assert beside_the_doors(parse({"node/chain/a.py": text, "node/rpc/server.py": "from aiohttp import web"})) == []
+    assert beside_the_doors(parse({"node/chain/a.py": text, "node/rpc/web_server.py": "from aiohttp import web"})) == []
 
 
 @pytest.mark.parametrize(

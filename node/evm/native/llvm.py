@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import functools
 import importlib
-import importlib.metadata
 import importlib.util
 from collections.abc import Iterable
 from typing import Any, Final
@@ -32,8 +31,8 @@ def binding() -> Any:
 
 @functools.cache
 def compiler_version() -> str:
-    """The version of llvmlite, which determines that of LLVM. Does not load it."""
-    return f"llvmlite {importlib.metadata.version('llvmlite')}"
+    """The version of llvmlite, which determines that of LLVM. Does not load LLVM."""
+    return f"llvmlite {importlib.import_module('llvmlite').__version__}"
 
 
 def target() -> str:

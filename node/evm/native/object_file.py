@@ -101,10 +101,11 @@ def _apart(what: str, who: str, given: bytes = b"") -> bytes:
 def key() -> str:
     """A hash of everything that the object file is made from, as 64 hex digits."""
     digest = hashlib.sha256()
-    package = Path(__file__).parent
-    for path in sorted(package.rglob("*.py")):
-        digest.update(f"{path.relative_to(package).as_posix()} {path.stat().st_size}\n".encode())
-        digest.update(path.read_bytes())
+    package = os.path.dirname(__file__)
+    for folder, _, names in sorted(os.walk(package)):
+        for name in sorted(name for name in names if name.endswith(".py")):
+            source = Path(folder, name).read_bytes()
+            digest.update(f"{folder.removeprefix(package)}/{name} {len(source)}\n".encode() + source)
     digest.update(f"{llvm.compiler_version()}, {llvm.target()}, level {llvm.OPTIMISATION_LEVEL}".encode())
     return digest.hexdigest()
 

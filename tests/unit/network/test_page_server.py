@@ -4,6 +4,7 @@ import asyncio
 import io
 import json
 import re
+import socket
 
 import aiohttp
 import pytest
@@ -20,7 +21,7 @@ async def page(make_run):
     run = make_run("shown")
     port = ports.pick_free("127.0.0.1", 1)[0]
     server = PageServer(run, port)
-    await server.start()
+    await server.start(socket.create_server(("127.0.0.1", port)))
     async with aiohttp.ClientSession() as session:
         base = f"http://127.0.0.1:{port}"
         async with session.get(base + "/") as response:

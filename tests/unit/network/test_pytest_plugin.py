@@ -113,6 +113,18 @@ def test_runs_without_networks_load_nothing_of_evmesh(run):
     run(text, apart=ALL_PLUGINS).assert_outcomes(passed=1)
 
 
+def test_pytest_does_not_rewrite_the_modules_of_evmesh(run):
+    text = """
+        import sys, pytest
+
+        pytest.register_assert_rewrite("evmesh")  # as pytest does by itself if evmesh is installed from a wheel
+
+        def test_loader(evmesh_start):
+            assert type(sys.modules["evmesh.network.failures"].__loader__).__name__ == "SourceFileLoader"
+    """
+    run(text, apart=ALL_PLUGINS).assert_outcomes(passed=1)
+
+
 @pytest.mark.campaign
 @pytest.mark.cluster
 @pytest.mark.skipif(sys.platform != "linux", reason="processes are told apart through /proc")

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import sys
+import threading
 from collections.abc import AsyncIterator
 from dataclasses import replace
 from types import SimpleNamespace
@@ -12,6 +14,7 @@ from typing import Any, ClassVar
 import orjson
 import pytest
 
+from evmesh.node.rpc import server
 from evmesh.node.rpc.backend import RpcLimits
 from evmesh.node.rpc.host_check import AccessPolicy
 from evmesh.node.rpc.http_connection import HEADS_KEPT, HeaderCache
@@ -188,7 +191,7 @@ async def test_at_most_so_many_connections(port: Any) -> None:
     with contextlib.suppress(ConnectionError):
         assert await (await Wire.to(port)).ended()
     wires[1].close()
-    while port._aiohttp_connections():  # noqa: ASYNC110 - nobody tells
+    while port._web_connections():  # noqa: ASYNC110 - nobody tells
         await asyncio.sleep(0.001)
     assert (await (await Wire.to(port)).ask(post()))[0] == 200
 
@@ -243,3 +246,56 @@ async def test_a_websocket_on_a_connection_that_posted_before(port: Any) -> None
         b"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n"
     )
     assert (await wire.reader.readuntil(b"\r\n\r\n")).startswith(b"HTTP/1.1 101 ")
+
+
+HEALTH = post(start=b"GET /health HTTP/1.1", body=b"")
+
+
+@pytest.fixture
+def slow_import(monkeypatch: pytest.MonkeyPatch) -> Any:
+    """Two events: the import of aiohttp has begun, and it may end."""
+    begun, may_end, real = threading.Event(), threading.Event(), server._import_web_server
+
+    def waiting() -> Any:
+        begun.set()
+        may_end.wait(60)
+        return real()
+
+    monkeypatch.setattr(server, "_import_web_server", waiting)
+    yield begun, may_end
+    may_end.set()
+
+
+async def test_usual_requests_are_answered_while_aiohttp_is_imported(port: Any, slow_import: Any) -> None:
+    begun, may_end = slow_import
+    first, second, usual = [await Wire.to(port) for _ in range(3)]
+    first.writer.write(HEALTH)
+    await asyncio.to_thread(begun.wait)
+    first.writer.write(post())
+    second.writer.write(HEALTH)
+    assert orjson.loads((await usual.ask(post()))[2]) == ANSWER
+    may_end.set()
+    assert [(await wire.answer())[0] for wire in (first, second)] == [200, 200]
+    assert orjson.loads((await first.answer())[2]) == ANSWER
+    assert port._web_connections() == 2
+
+
+async def test_a_connection_that_waits_for_aiohttp_is_closed_with_the_port(port: Any, slow_import: Any) -> None:
+    begun, may_end = slow_import
+    wire = await Wire.to(port)
+    wire.writer.write(HEALTH)
+    await asyncio.to_thread(begun.wait)
+    asyncio.get_running_loop().call_later(0.01, may_end.set)
+    await port.stop()
+    assert await wire.reader.read() == b""
+
+
+async def test_if_aiohttp_cannot_be_imported_the_next_connection_tries_again(
+    port: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with monkeypatch.context() as patched:
+        patched.setitem(sys.modules, "evmesh.node.rpc.web_server", None)
+        wire = await Wire.to(port)
+        wire.writer.write(HEALTH)
+        assert await wire.reader.read() == b""
+    assert (await (await Wire.to(port)).ask(HEALTH))[0] == 200

@@ -106,7 +106,7 @@ async def test_who_does_not_read_is_told_and_the_others_hear_on(
     async with aiohttp.ClientSession() as session, session.ws_connect(service.url) as quick:
         for socket in (slow, quick):
             await call(socket, "eth_subscribe", "newHeads")
-        outboxes = [one.outbox for one in service._websocket._broadcast._sessions.values()]
+        outboxes = [one.outbox for one in service._web._websocket._broadcast._sessions.values()]
         for _ in range(200):  # 20 MB, more than the kernel takes for a client that does not read
             outboxes[0].put(b'"' + bytes(100_000).replace(b"\0", b"x") + b'"')
             await asyncio.sleep(0)
@@ -159,8 +159,8 @@ async def test_catching_up_is_told_when_it_begins_and_ends(connected: Any, monke
 async def test_stopping_says_goodbye(devnet: Any) -> None:
     service = RpcService(devnet.backend, ServerConfig(port=0), Metrics())
     await service.start()
-    listeners = len(devnet.pool.on_added)
     async with aiohttp.ClientSession() as session, session.ws_connect(service.url + "/ws") as socket:
+        listeners = len(devnet.pool.on_added)
         assert (await call(socket, "eth_chainId"))["result"] == hex(7331)
         stopping = asyncio.create_task(service.stop())
         message = await socket.receive()

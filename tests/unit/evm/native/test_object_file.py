@@ -203,7 +203,7 @@ def modules_after(wanted: str) -> str:
     """Which of the large ones a fresh process has loaded with its machine."""
     text = (
         f"import sys; from evmesh.node.evm.native import choice; choice.machine(choice.Evm({wanted!r}), print);"
-        "print([n for n in sys.modules if n == 'llvmlite' or n == 'evmesh.node.evm.native.machine'])"
+        "print([n for n in sys.modules if n == 'llvmlite.binding' or n == 'evmesh.node.evm.native.machine'])"
     )
     return subprocess.run([sys.executable, "-c", text], capture_output=True, text=True, check=True).stdout.strip()
 

@@ -1,0 +1,12 @@
+"""Reads network addresses. It is apart from transport.py so that commands can check one without importing asyncio."""
+
+from __future__ import annotations
+
+
+def split_address(address: str) -> tuple[str, int]:
+    """Split ``host:port`` into a pair. IPv6 hosts are in brackets. Raises ValueError."""
+    host, separator, port = address.rpartition(":")
+    host = host.removeprefix("[").removesuffix("]")
+    if not separator or not host or not port.isdigit() or int(port) > 65535:
+        raise ValueError(f"address {address!r} is not of the form host:port")
+    return host, int(port)
