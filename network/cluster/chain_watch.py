@@ -244,7 +244,7 @@ class ChainWatch:
         missing = [mark for mark in marks if mark.block_hash not in self._contents]
         for start in range(0, len(missing), CONTENT_PER_CALL):
             portion = missing[start : start + CONTENT_PER_CALL]
-            calls = [("eth_getBlockByHash", ["0x" + mark.block_hash.hex(), True]) for mark in portion]
+            calls = [("evmesh_blockSummary", ["0x" + mark.block_hash.hex()]) for mark in portion]
             for mark, content in zip(portion, client.batch(calls), strict=True):
                 if not isinstance(content, dict):
                     raise _Contradiction(f"{client.name} names block #{mark.number} and does not have it")
@@ -337,7 +337,7 @@ def _facts(block: Mapping[str, Any]) -> BlockFacts:
         from_data(block["hash"]),
         from_data(block["parentHash"]),
         from_data(block["stateRoot"]),
-        tuple(from_data(transaction["hash"]) for transaction in transactions),
-        tuple((from_data(transaction["from"]), int(transaction["nonce"], 16)) for transaction in transactions),
+        tuple([bytes.fromhex(tx_hash[2:]) for tx_hash, _, _ in transactions]),
+        tuple([(bytes.fromhex(sender[2:]), int(nonce, 16)) for _, sender, nonce in transactions]),
         int(block["gasUsed"], 16),
     )

@@ -10,12 +10,13 @@ from evmesh.node.p2p.peer import PeerInfo
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
 from evmesh.node.rpc.api import Api
 from evmesh.node.rpc.backend import canonical
+from evmesh.node.rpc.block_lookup import INLINE_TRANSACTIONS_MAX
 from evmesh.node.rpc.debug import decoded_block
 from evmesh.node.rpc.errors import invalid_params, refused
 from evmesh.node.rpc.methods import Json, method
 from evmesh.node.rpc.net import client_version
-from evmesh.node.rpc.parameters import BlockNumber, Tag
-from evmesh.node.types.blocks import Header
+from evmesh.node.rpc.parameters import BlockId, BlockNumber, Tag
+from evmesh.node.types.blocks import Block, Header
 
 STATE_ROOTS_MAX: Final = 1_024
 BLOCKS_MAX: Final = 1_024
@@ -198,6 +199,26 @@ def state_roots(api: Api, first: BlockNumber, last: BlockNumber = Tag.LATEST) ->
         raise invalid_params(f"at most {STATE_ROOTS_MAX} blocks at a time")
     headers = (api.backend.chain.header_by_number(number) for number in range(start, stop + 1))
     return [_mark(header) for header in headers if header is not None]
+
+
+@method("evmesh_blockSummary")
+async def block_summary(api: Api, block: BlockId) -> Json | None:
+    """What the judge compares: a block's hashes and gas, and [hash, sender, nonce] of each transaction; or null."""
+    found = api.blocks.block(block)
+    if found is None:
+        return None
+    return (
+        _summary(found) if len(found.transactions) <= INLINE_TRANSACTIONS_MAX else await api.lane.run(_summary, found)
+    )
+
+
+def _summary(block: Block) -> Json:
+    header = block.header
+    return _mark(header) | {
+        "parentHash": to_data(header.parent_hash),
+        "gasUsed": to_quantity(header.gas_used),
+        "transactions": [(to_data(tx.hash), to_data(tx.sender), to_quantity(tx.nonce)) for tx in block.transactions],
+    }
 
 
 @method("evmesh_blockTree")

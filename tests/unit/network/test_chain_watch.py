@@ -26,8 +26,7 @@ def block(number, parent, salt="", root=None, transactions=()):
         "baseFeePerGas": hex(7),
         "gasUsed": hex(100 * len(transactions)),
         "transactions": [
-            {"hash": "0x" + name.encode().hex().ljust(64, "0"), "from": "0x" + "aa" * 20, "nonce": hex(nonce)}
-            for name, nonce in transactions
+            ["0x" + name.encode().hex().ljust(64, "0"), "0x" + "aa" * 20, hex(nonce)] for name, nonce in transactions
         ],
     }
 
@@ -88,7 +87,7 @@ class Talker:
                 }
             case "evmesh_stateRoots":
                 return self.blocks[max(self.lowest, int(parameters[0], 16)) : int(parameters[1], 16) + 1]
-            case "eth_getBlockByHash":
+            case "evmesh_blockSummary" | "eth_getBlockByHash":
                 return next((one for one in self.blocks if one["hash"] == parameters[0]), None)
             case "debug_traceBlockByHash":
                 (told,) = [one for one in self.blocks if one["hash"] == parameters[0]]

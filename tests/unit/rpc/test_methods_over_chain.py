@@ -9,6 +9,7 @@ import pytest
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.evm.addresses import create_address
 from evmesh.node.primitives.scalars import GWEI
+from evmesh.node.rpc import consensus
 
 Hex = str
 
@@ -67,6 +68,18 @@ async def test_blocks_by_number_hash_and_tag(busy: Any) -> None:
     assert await busy.ask("eth_getBlockTransactionCountByHash", block["hash"]) == "0x3"
     assert await busy.ask("eth_getUncleCountByBlockNumber", "0x1") == "0x0"
     assert await busy.ask("eth_getUncleByBlockNumberAndIndex", "0x1", "0x0") is None
+
+
+@pytest.mark.parametrize("inline_max", [0, 128])
+async def test_a_summary_has_the_facts_of_the_block(
+    busy: Any, monkeypatch: pytest.MonkeyPatch, inline_max: int
+) -> None:
+    monkeypatch.setattr(consensus, "INLINE_TRANSACTIONS_MAX", inline_max)
+    block = await busy.ask("eth_getBlockByNumber", "0x1", True)
+    facts = {name: block[name] for name in ("number", "hash", "parentHash", "stateRoot", "timestamp", "gasUsed")}
+    rows = [[tx["hash"], tx["from"], tx["nonce"]] for tx in block["transactions"]]
+    assert await busy.ask("evmesh_blockSummary", block["hash"]) == {**facts, "transactions": rows}
+    assert await busy.ask("evmesh_blockSummary", "0x" + "ab" * 32) is None
 
 
 async def test_pending_block_follows_the_head(busy: Any) -> None:
