@@ -49,8 +49,8 @@ BUSY: Final = 5
 
 JWT_FILE: Final = "jwt.hex"
 
-GC_THRESHOLD: Final = 20_000
-"""The number of new objects before a garbage collection. Blocks make many, which reference counting mostly frees."""
+GC_THRESHOLD: Final = 50_000
+"""The number of new objects before a garbage collection. A transaction makes ten, which reference counting frees."""
 
 
 class Service(Protocol):

@@ -16,13 +16,16 @@ from typing import Final
 from evmesh.node.runtime.platform import system
 from evmesh.node.runtime.workers import Workers
 
-MMAP_THRESHOLD: Final = 128 * 1024
-"""Values of at least so many bytes get their own mapping, which is returned when they are freed."""
-TRIM_THRESHOLD: Final = 2 * 1024 * 1024
+MMAP_THRESHOLD: Final = 2 * 1024 * 1024
+"""Values of at least so many bytes get their own mapping, which is returned when they are freed.
+
+Full blocks and their receipts are smaller. With new pages for each copy, page faults took a sixth of a block's time.
+"""
+TRIM_THRESHOLD: Final = 4 * 1024 * 1024
 """So many free bytes can stay at the end of a heap. With fewer, each large answer needs new pages from the system."""
 ARENAS_MAX: Final = 2
 """The number of heaps. Few are enough, because Python threads seldom allocate at the same time."""
-GIVE_BACK_SECONDS: Final = 30
+GIVE_BACK_SECONDS: Final = 10
 _M_TRIM_THRESHOLD: Final = -1
 _M_MMAP_THRESHOLD: Final = -3
 _M_ARENA_MAX: Final = -8
@@ -58,7 +61,7 @@ def give_back() -> bool:
 
 
 async def keep_giving_back(workers: Workers) -> None:
-    """Call ``give_back`` in a worker twice a minute, until cancelled."""
+    """Call ``give_back`` in a worker regularly, until cancelled."""
     while _glibc() is not None:
         await asyncio.sleep(GIVE_BACK_SECONDS)
         await workers.run(give_back)

@@ -16,7 +16,7 @@ from evmesh.node.runtime.workers import ThreadWorkers
 MB = 2**20
 glibc = pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="only glibc's allocator is told anything")
 
-# Blobs between smaller values that stay: freed ones leave a heap only when they had mappings of their own, and the
+# Large values between small ones that stay: freed ones leave a heap only when they had mappings of their own, and the
 # first line raises the size from which they do, unless that is fixed.
 PROGRAM = """
 import sys
@@ -30,8 +30,8 @@ if sys.argv[1] == "settled":
 b"x" * 8_000_000
 before = resident()
 blobs, kept = [], []
-for _ in range(200):
-    blobs.append(b"x" * 200_000)
+for _ in range(16):
+    blobs.append(b"x" * 2_500_000)
     kept.append(b"x" * 10_000)
 full = resident() - before
 del blobs
