@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import asyncio
 import struct
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
 import msgpack
@@ -304,7 +304,7 @@ class TransactionExchange:
         if tx_hash not in self._missing or not self._unknown([tx_hash]):
             return IGNORE("nobody asked for it")
         self._missing.got(tx_hash)
-        tx = _read([raw])[0]
+        tx = _read({tx_hash: raw})[0]
         if isinstance(tx, InvalidTransaction):
             return REJECT(f"no valid transaction: {tx}")
         if not await self._runtime.workers.run(sidecar.holds):
@@ -334,7 +334,7 @@ class TransactionExchange:
         verdicts: list[Verdict] = []
         undone_by = self._undone_by
         for start in range(0, len(fresh), ADDED_AT_ONCE_MAX):
-            some = [by_hash[tx_hash] for tx_hash in fresh[start : start + ADDED_AT_ONCE_MAX]]
+            some = {tx_hash: by_hash[tx_hash] for tx_hash in fresh[start : start + ADDED_AT_ONCE_MAX]}
             if start:
                 await asyncio.sleep(0)
             if self._block_work.holds_back(len(some)):
@@ -383,12 +383,12 @@ def _worst(verdicts: list[Verdict]) -> Verdict:
     return next(rejections, ACCEPT if verdicts else IGNORE("nothing new"))
 
 
-def _read(items: Sequence[bytes]) -> list[Transaction | InvalidTransaction]:
-    """Decode transactions and recover their senders."""
+def _read(items: Mapping[Hash32, bytes]) -> list[Transaction | InvalidTransaction]:
+    """Decode transactions, which are given by their hashes, and recover their senders."""
     read: list[Transaction | InvalidTransaction] = []
-    for raw in items:
+    for tx_hash, raw in items.items():
         try:
-            tx = decode(raw)
+            tx = decode(raw, tx_hash)
             _ = tx.sender  # the transaction caches it
             read.append(tx)
         except InvalidTransaction as invalid:

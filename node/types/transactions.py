@@ -15,6 +15,7 @@ for fees and validity needs no cases for the types.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import field, replace
 from types import MethodType
 from typing import Final
@@ -146,8 +147,6 @@ class Transaction:
 
     def signing_hash(self) -> Hash32:
         """The hash that the sender signs."""
-        if self._raw is not None and self.type in _TYPED:
-            return keccak256(_without_signature(self._raw, self))
         fields = _unsigned_fields(self)
         if self.type == LEGACY and self.chain_id is not None:
             fields += [self.chain_id, 0, 0]
@@ -161,11 +160,13 @@ class Transaction:
         """
         found = self._sender
         if found is None:
-            found = self.origin if self.origin is not None else self._recovered()
+            found = self.origin or self._recovered()
             remember(self, "_sender", found)
         return found
 
     def _recovered(self) -> Address:
+        if _compiled and self._raw is not None and self.type in _TYPED and (found := _compiled[0](self._raw)):
+            return found
         try:
             return secp256k1.recover_address(self.signing_hash(), self.y_parity, self.r, self.s)
         except secp256k1.SignatureError as error:
@@ -191,6 +192,28 @@ class Transaction:
         return raw if self.type == LEGACY else rlp.encode(raw)
 
 
+def known_senders(transactions: Iterable[Transaction]) -> bytes:
+    """The senders, one after the other, to be stored with their block. Empty unless all are recovered already."""
+    senders = [tx._sender or b"" for tx in transactions]
+    return b"".join(senders) if all(senders) else b""
+
+
+def restore_senders(transactions: Sequence[Transaction], stored: bytes) -> None:
+    """Take the senders from this node's own ``known_senders``, never a peer's. Raises ValueError for a wrong size."""
+    if len(stored) != 20 * len(transactions):
+        raise ValueError(f"{len(stored)} bytes for {len(transactions)} senders")
+    for index, tx in enumerate(transactions):
+        remember(tx, "_sender", stored[20 * index : 20 * index + 20])
+
+
+_compiled: Final[list[Callable[[bytes], Address | None]]] = []
+
+
+def use(function: Callable[[bytes], Address | None]) -> None:
+    """Recover senders from the encodings of typed transactions with a compiled function. None leaves one to Python."""
+    _compiled[:] = [function]
+
+
 def _encode_unsigned(tx: Transaction) -> bytes:
     assert tx.chain_id is not None, "typed transactions name their chain"
     assert tx.origin is not None, "an unsigned transaction names its sender"
@@ -201,15 +224,6 @@ def _encode_unsigned(tx: Transaction) -> bytes:
 
 def _with_type(kind: int, payload: bytes) -> bytes:
     return payload if kind == LEGACY else bytes((kind,)) + payload
-
-
-def _without_signature(raw: bytes, tx: Transaction) -> bytes:
-    """What the sender of a typed transaction signs: its encoding without the last three items."""
-    start = 2 if raw[1] < 0xF8 else raw[1] - 0xF5
-    end = len(raw)
-    for number in (tx.y_parity, tx.r, tx.s):
-        end -= 1 if number < 0x80 else (number.bit_length() + 15) // 8
-    return raw[:1] + rlp.encode_length(end - start, 0xC0) + raw[start:end]
 
 
 def _unsigned_fields(tx: Transaction) -> list[rlp.Encodable]:
@@ -239,8 +253,11 @@ once. A WeakValueDictionary would take longer than decoding.
 _forget: Final = _DECODED.pop
 
 
-def decode(raw: bytes) -> Transaction:
-    """Decode a transaction. Raises InvalidTransaction, which names the field."""
+def decode(raw: bytes, raw_hash: Hash32 | None = None) -> Transaction:
+    """Decode a transaction. Raises InvalidTransaction, which names the field.
+
+    ``raw_hash``: keccak256 of ``raw``, if the caller has computed it.
+    """
     raw = bytes(raw)
     if (reference := _DECODED.get(raw)) and (known := reference()):
         return known
@@ -259,6 +276,7 @@ def decode(raw: bytes) -> Transaction:
     except rlp.RLPError as error:
         raise InvalidTransaction(_rlp_reason(str(error)), problem=str(error)) from error
     remember(tx, "_raw", raw)
+    remember(tx, "_hash", raw_hash)
     _DECODED[raw] = ref(tx, MethodType(_forget, raw))
     return tx
 

@@ -40,6 +40,7 @@ EXPORTS: Final[dict[str, Callable[..., Any]]] = {
     "run_order": orders.run_order,
     "logs_bloom": log_objects.logs_bloom,
     "recover_signer": signers.recover_signer,
+    "recover_sender": signers.recover_sender,
     "find_jumps": world.find_jumps,
     "keccak256": keccak.keccak256,
     "blake2f": blake2f.blake2f,

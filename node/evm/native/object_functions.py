@@ -13,11 +13,11 @@ from functools import partial
 from typing import Any, Final, NamedTuple
 
 from evmesh.node.crypto import secp256k1
-from evmesh.node.evm.native.compiler.types import layout
+from evmesh.node.evm.native.compiler.types import layout, size_of
 from evmesh.node.evm.native.object_file import LoadedObject
 from evmesh.node.evm.native.runtime import objects
 from evmesh.node.primitives import rlp
-from evmesh.node.primitives.scalars import Hash32
+from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.trie import ordered_root
 from evmesh.node.trie.compiled import FindValue, UpdateTrie
 from evmesh.node.types import receipts
@@ -99,12 +99,14 @@ class ObjectFunctions(NamedTuple):
     update_trie: UpdateTrie
     logs_bloom: Callable[[Iterable[receipts.Log]], bytes]
     recover_signer: secp256k1.RecoverSigner
+    recover_sender: Callable[[bytes], Address | None]
     run_order: RunOrder
 
 
 def functions(loaded: LoadedObject) -> ObjectFunctions:
     """Make the functions. All that they need stays in memory for good."""
     room = ctypes.create_string_buffer(ROOM_BYTES)
+    bloom_entries = ctypes.create_string_buffer(objects.BLOOM_ENTRIES * size_of(objects.BloomEntry))
     needed = {
         "sixty_four": 64,
         "plain_encode": rlp.encode_plainly,
@@ -119,9 +121,10 @@ def functions(loaded: LoadedObject) -> ObjectFunctions:
     values |= {f"{kind.__name__}_type": id(kind) for kind in (bytes, list, tuple, int)}
     values |= {name: _address(getattr(ctypes.pythonapi, symbol)) for name, symbol in _FUNCTIONS.items()}
     values |= {"room": ctypes.addressof(room), "room_end": ctypes.addressof(room) + ROOM_BYTES}
+    values |= {"bloom_entries": ctypes.addressof(bloom_entries)}
     values |= secp256k1.library_addresses()
     state = array("Q", (values[name] for name in layout(objects.Python))).tobytes()
-    _KEPT.append((loaded, room, needed, state))
+    _KEPT.append((loaded, room, bloom_entries, needed, state))
     return ObjectFunctions(
         _function(loaded, "encode_rlp", state, _ONE_ARGUMENT),
         _function(loaded, "decode_rlp", state, _ONE_ARGUMENT),
@@ -132,6 +135,7 @@ def functions(loaded: LoadedObject) -> ObjectFunctions:
         _function(loaded, "update_trie", state, _SEVERAL_ARGUMENTS),
         _function(loaded, "logs_bloom", state, _ONE_ARGUMENT),
         _function(loaded, "recover_signer", state, _SEVERAL_ARGUMENTS),
+        _function(loaded, "recover_sender", state, _ONE_ARGUMENT),
         _function(loaded, "run_order", state, _SEVERAL_ARGUMENTS),
     )
 

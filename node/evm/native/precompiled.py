@@ -13,7 +13,7 @@ from evmesh.node.evm.native.object_file import LoadedObject, NativeUnavailable
 from evmesh.node.primitives import records, rlp
 from evmesh.node.runtime.platform import system
 from evmesh.node.trie import compiled, ordered_root
-from evmesh.node.types import receipts
+from evmesh.node.types import receipts, transactions
 
 
 def hand_over(loaded: LoadedObject) -> None:
@@ -28,6 +28,7 @@ def hand_over(loaded: LoadedObject) -> None:
             records.use(functions.read_record)
             receipts.use(functions.logs_bloom)
             secp256k1.use(functions.recover_signer)
+            transactions.use(functions.recover_sender)
             compiled.use(functions.find_value, functions.update_trie)
 
 

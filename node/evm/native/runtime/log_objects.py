@@ -4,27 +4,33 @@ from __future__ import annotations
 
 from evmesh.node.evm.native.compiler.intrinsics import (
     ask,
+    copy_bytes,
     is_null,
     load8,
     load64,
+    load256,
     load_pointer,
     scratch,
     store8,
+    store64,
     zero_bytes,
 )
-from evmesh.node.evm.native.compiler.types import ptr, u8, u64
+from evmesh.node.evm.native.compiler.types import ptr, size_of, u8, u64, u256
 from evmesh.node.evm.native.runtime.keccak import keccak256
 from evmesh.node.evm.native.runtime.logs import HEAD, record_size
 from evmesh.node.evm.native.runtime.objects import (
+    BLOOM_ENTRIES,
     BYTES,
     COUNT,
     LIST_ITEMS,
     TYPE,
+    BloomEntry,
     Python,
     fill,
     in_python,
 )
 from evmesh.node.evm.native.runtime.records import Run
+from evmesh.node.evm.native.runtime.world import mixed
 from evmesh.node.types.receipts import BLOOM_BYTES
 
 
@@ -95,9 +101,29 @@ def add_entry_bits(python: Python, bloom: ptr, entry: ptr) -> bool:
     if load64(entry, TYPE) != python.bytes_type:
         return False
     digest: ptr = scratch(32)
-    keccak256(entry + BYTES, load64(entry, COUNT), digest)
+    hash_entry(python, entry + BYTES, load64(entry, COUNT), digest)
     for pair in range(3):
         bit: u64 = (u64(load8(digest, 2 * pair)) << 8 | u64(load8(digest, 2 * pair + 1))) & 2047
         at: u64 = BLOOM_BYTES - 1 - (bit >> 3)
         store8(bloom, at, load8(bloom, at) | u8(u64(1) << (bit & 7)))
     return True
+
+
+def hash_entry(python: Python, entry: ptr, size: u64, digest: ptr) -> None:
+    """Write at least eight bytes of an entry's hash to ``digest``, which has 32.
+
+    The logs of a block repeat a few addresses and topics. Each has one possible place among those that were hashed.
+    """
+    if size == 0 or size > 32:
+        keccak256(entry, size, digest)
+        return
+    zero_bytes(digest, 32)
+    copy_bytes(digest, entry, size)
+    content: u256 = load256(digest)
+    known = BloomEntry(python.bloom_entries + (mixed(content, 0) & (BLOOM_ENTRIES - 1)) * size_of(BloomEntry))
+    if known.size != size or known.content != content:
+        keccak256(entry, size, digest)
+        known.content = content
+        known.size = size
+        known.hashed = load64(digest)
+    store64(digest, 0, known.hashed)

@@ -13,7 +13,7 @@ from evmesh.node.evm.native.compiler.intrinsics import (
     load_pointer,
     unlikely,
 )
-from evmesh.node.evm.native.compiler.types import Struct, ptr, u32, u64
+from evmesh.node.evm.native.compiler.types import Struct, ptr, u32, u64, u256
 
 TYPE: Final = 8
 """Where an object of CPython has its type, its number of items, and these (Include/cpython)."""
@@ -24,6 +24,15 @@ SUBCLASS_OF_INT: Final = 24
 """The bit of a type's flags."""
 BIG_ENDIAN: Final = 0
 LITTLE_ENDIAN: Final = 1
+BLOOM_ENTRIES: Final = 4096
+
+
+class BloomEntry(Struct):
+    """An address or topic that a log had, and the start of its hash, which has its bits of the bloom filter."""
+
+    content: u256
+    size: u64
+    hashed: u64
 
 
 class Python(Struct):
@@ -93,6 +102,8 @@ class Python(Struct):
     recover_key: ptr
     serialize_key: ptr
     """The context and the functions of libsecp256k1."""
+    bloom_entries: ptr
+    """BLOOM_ENTRIES of BloomEntry. The interpreter's lock protects them."""
     room: ptr
     room_end: ptr
     """Memory for an encoding. The interpreter's lock protects it."""

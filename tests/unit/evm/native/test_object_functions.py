@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import functools
 import gc
 import random
@@ -14,10 +15,14 @@ import pytest
 
 from evmesh.node.crypto import secp256k1
 from evmesh.node.evm.native import object_file, object_functions
+from evmesh.node.evm.native.runtime import objects
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.records import ANY, LIST, STRING, TARGET, Record
 from evmesh.node.trie.ordered_root import root_in_python
+from evmesh.node.types import transactions
+from evmesh.node.types.invalid import InvalidTransaction
 from evmesh.node.types.receipts import Log, bloom_in_python
+from evmesh.node.types.transactions import Transaction
 from tests.unit.evm.native.compiling import needs_llvm
 
 pytestmark = [needs_llvm, pytest.mark.skipif(not object_functions.layout_is_known(), reason="another kind of Python")]
@@ -228,3 +233,54 @@ def test_signers_are_those_that_the_binding_recovers() -> None:
         found.append(expected)
     assert 200 < found.count(None) < 1300
     assert compiled().recover_signer(bytes(32), 0, "1", None) is None
+
+
+def test_bloom_filters_of_entries_that_repeat_or_share_their_place() -> None:
+    chance = random.Random(7)
+    stems = [b"", *(chance.randbytes(20) for _ in range(2 * objects.BLOOM_ENTRIES))]
+    for _ in range(5 * objects.BLOOM_ENTRIES):
+        stem = chance.choice(stems[:3] if chance.random() < 0.2 else stems)
+        logs = (Log(stem, (stem.ljust(32, b"\0"), stem.ljust(33, b"\0")), b""),)  # they differ only in their sizes
+        assert compiled().logs_bloom(logs) == bloom_in_python(logs)
+
+
+def sender_in_python(raw: bytes) -> bytes | None:
+    try:
+        return dataclasses.replace(transactions.decode(raw)).sender  # the copy has no encoding for compiled code
+    except InvalidTransaction:
+        return None
+
+
+def test_senders_of_encoded_transactions_are_those_that_python_recovers() -> None:
+    chance = random.Random(8)
+    edges = (0, 1, 127, 128, secp256k1.ORDER - 1, secp256k1.ORDER, 2**248 - 1, 2**256 - 1)
+    found = []
+    for _ in range(600):
+        r, s = (chance.choice(edges) if chance.random() < 0.25 else chance.getrandbits(256) for _ in "rs")
+        data = chance.randbytes(chance.choice((0, 1, 20, 22, 24, 68, 220, 60_000)))
+        accesses = ((chance.randbytes(20), (1, 2)),) * chance.randrange(2)
+        kind, parity = chance.randrange(1, 5), chance.choice((0, 1, 0, 1, 2, 256))
+        raw = Transaction(kind, 1, 2, bytes(20), 3, data, 5, 5, 1, accesses, y_parity=parity, r=r, s=s).encode()
+        found.append(sender_in_python(raw))
+        assert compiled().recover_sender(raw) == found[-1]
+    assert 100 < found.count(None) < 500
+
+
+@pytest.mark.parametrize("signature", [(2, 2, 1), (3, 2, 1), (0, 2**256 + 2, 1), (0, 2, 2**256 + 1), (2**256, 2, 1)])
+def test_no_sender_for_values_that_only_fit_in_part(signature: tuple[int, int, int]) -> None:
+    assert compiled().recover_sender(b"\2" + rlp.encode((0, 2, 1))) is not None
+    assert compiled().recover_sender(b"\2" + rlp.encode(signature)) is None
+
+
+def test_a_sender_is_left_to_python_if_the_encoding_is_too_long_or_none() -> None:
+    key = bytes(31) + b"\1"
+    short, long = (Transaction(2, 1, 2, None, 3, bytes(size), 5, 5, 1).signed_by(key).encode() for size in (9, 70_000))
+    broken = [short[:end] for end in range(len(short))] + [
+        short + b"\0",
+        b"\2\xc2\1\1",
+        b"\2\xc3\1\xc0\1",
+        b"\2\x83abc",
+    ]
+    for raw in (long, *broken, b"\2" + rlp.encode((0, 2**256, 1)), None, bytearray(short)):
+        assert compiled().recover_sender(raw) is None
+    assert compiled().recover_sender(short) == transactions.decode(long).sender == secp256k1.address_of_private_key(key)
