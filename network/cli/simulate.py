@@ -15,12 +15,10 @@ from evmesh.network.amounts import parse_seconds
 from evmesh.network.cli.group import json_option
 from evmesh.network.cli.output import Output
 from evmesh.network.cli.progress import progress
-from evmesh.network.cli.repro import show_again
 from evmesh.network.cli.setting_options import setting_options
 from evmesh.network.failures import EXIT_DISAGREEMENT, EXIT_FAILURE, BadInput
 from evmesh.network.faults.vocabulary import Plan, read_plan
 from evmesh.network.remote.reader import StateReader
-from evmesh.network.repro import is_repro
 from evmesh.network.simulator.choosing import chosen_scenario
 from evmesh.network.simulator.runs import FailureFile, Result, run
 from evmesh.network.simulator.scenario import SIMULATED, Scenario
@@ -166,6 +164,10 @@ Examples:
 def replay(file: Path, shrink: bool, out: Path | None, runs: int, trace_file: Path | None, as_json: bool) -> int:
     """Repeat a failure from a file that evmesh simulate or evmesh bisect has written."""
     output = Output(as_json, only_shows=True)
+    # not at the top: simulate needs neither, and they load all of bisect
+    from evmesh.network.cli.repro import show_again
+    from evmesh.network.repro import is_repro  # the same
+
     if is_repro(file):
         return show_again(file, output)
     with _file_errors(), _sink(trace_file) as trace_to, ExitStack() as stack:
