@@ -19,13 +19,16 @@ from evmesh.node.storage.database import Batch, Database
 from evmesh.node.types.blocks import Block, Header, decode_body, decode_header
 from evmesh.node.types.operations import MalformedOperations, Operation, decode_operations, encode_operations
 from evmesh.node.types.receipts import Receipt, decode_receipts, encode_receipts
+from evmesh.node.types.transactions import known_senders, restore_senders
 
 CACHED_HEADERS: Final = 1024
 CANONICAL_KEPT: Final = 256
 """The newest canonical headers, which can be found by number without the database."""
 NAMED_KEPT: Final = 4_096
-CACHED_TRANSACTIONS: Final = 6_144
+CACHED_TRANSACTIONS: Final = 4_096
 """Transactions in all cached blocks, and receipts in all cached lists of receipts (about 1 KB each)."""
+REMEMBERED_TRANSACTIONS_MAX: Final = CACHED_TRANSACTIONS // 2
+"""Two larger blocks would take up to 25 MB in the caches of each node, though clients mostly read from one."""
 STATE_FROM: Final = "state-from"
 BLOCKS_FROM: Final = "blocks-from"
 
@@ -76,14 +79,20 @@ class ChainStore:
         return header
 
     def block(self, block_hash: bytes) -> Block | None:
-        """A stored block."""
+        """A stored block. Raises CorruptDatabase."""
         block = self._blocks.get(block_hash)
         if block is None:
             header = self.header(block_hash)
             raw = self.database.get(schema.body(block_hash))
             if header is None or raw is None:
                 return None
+            self._blocks.make_room()
             block = decode_body(header, raw)
+            if block.transactions and (senders := self.database.get(schema.senders(block_hash))) is not None:
+                try:
+                    restore_senders(block.transactions, senders)
+                except ValueError:
+                    raise CorruptDatabase(f"the senders of block 0x{block_hash.hex()} are damaged") from None
             self._blocks.put(block_hash, block)
         return block
 
@@ -94,6 +103,7 @@ class ChainStore:
             raw = self.database.get(schema.receipts(block_hash))
             if raw is None:
                 return None
+            self._receipts.make_room()
             receipts = decode_receipts(raw)
             self._receipts.put(block_hash, receipts)
         return receipts
@@ -222,12 +232,14 @@ class ChainStore:
         operations: tuple[Operation, ...] = (),
         access_list: bytes | None = None,
     ) -> None:
-        """Store a block's header, body, receipts, operations and access list."""
+        """Store a block's header, body, senders, receipts, operations and access list."""
         entries, header = batch.entries, block.header
         block_hash = header.hash
         entries[schema.HEADER + block_hash] = header.encode()
         entries[schema.BODY + block_hash] = block.encode_body()
         block.forget_encoding()
+        if senders := known_senders(block.transactions):
+            entries[schema.SENDERS + block_hash] = senders
         entries[schema.RECEIPTS + block_hash] = encode_receipts(receipts)
         for receipt in receipts:
             receipt.forget_encoding()
@@ -248,6 +260,7 @@ class ChainStore:
         """Delete a block that can no longer become canonical. Its trie nodes stay: other states may share them."""
         for name in (schema.header, schema.body, schema.receipts, schema.access_list, schema.seal, schema.operations):
             batch.delete(name(block_hash))
+        batch.delete(schema.senders(block_hash))
 
     def forget(self, block_hash: bytes) -> None:
         """Drop a deleted block from the caches."""
@@ -256,11 +269,12 @@ class ChainStore:
         self._receipts.drop(block_hash)
 
     def remember(self, block: Block, receipts: tuple[Receipt, ...]) -> None:
-        """Cache a block that was just written. Its transactions have their senders, unlike those of a decoded block."""
+        """Cache a block that was just written. A very large one is only cached if somebody reads it."""
         block_hash = block.header.hash
         self._headers.put(block_hash, block.header)
-        self._blocks.put(block_hash, block)
-        self._receipts.put(block_hash, receipts)
+        if len(receipts) <= REMEMBERED_TRANSACTIONS_MAX:
+            self._blocks.put(block_hash, block)
+            self._receipts.put(block_hash, receipts)
 
     def stage_state(self, batch: Batch, nodes: dict[Hash32, bytes], codes: dict[Hash32, bytes]) -> None:
         """Store new trie nodes and contract codes."""

@@ -45,7 +45,7 @@ PUSH_BYTES_MAX: Final = 2048
 ENTRIES_MAX: Final = 16_384
 """The maximum number of known messages."""
 STORED_BYTES_MAX: Final = 32 * 1024 * 1024
-STORED_MS: Final = 15_000
+STORED_MS: Final = 8_000
 """How long, and up to which total size, accepted messages are kept for peers that fetch them."""
 IGNORED_MAX: Final = 4096
 FETCHES: Final = FetchBounds(keys_max=4096, keys_per_peer_max=1024, asked_per_peer_max=256, answer_ms=1000)

@@ -62,6 +62,11 @@ class BoundedCache(Generic[K, V]):
         if weigh is not None:
             self._weight += weigh(value)
 
+    def make_room(self) -> None:
+        """Drop now what the next ``put`` would, so that it is not in memory while a large value is made."""
+        if (len(self._young) if self._weigh is None else self._weight) >= self._half:
+            self._old, self._young, self._weight = self._young, {}, 0
+
     def put_all(self, values: Mapping[Any, V]) -> None:
         """Add many values; of more than half of ``entries_max`` the last ones. Not for caches with ``weigh``."""
         assert self._weigh is None, "a cache with weights needs put"

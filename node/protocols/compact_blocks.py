@@ -47,7 +47,7 @@ POSITION_BYTES: Final = 4
 ANSWER_MS: Final = 2000
 AGAIN_MS: Final = 1000
 """After this time a proposal is only sent whole."""
-SENT_MAX: Final = 8
+SENT_MAX: Final = 4
 """So many proposals of this node are kept for requests."""
 TRIES: Final = Rate(20, 40)
 """How often a peer can make this node look for transactions."""

@@ -184,6 +184,7 @@ class BlockLookup:
         return found
 
     def _read_receipts(self, header: Header) -> BlockReceipts | None:
+        self._receipts.make_room()
         block, receipts = self._chain.block_by_hash(header.hash), self._chain.receipts_of(header.hash)
         if block is None or receipts is None:
             return None

@@ -44,7 +44,7 @@ PORTION: Final = 256
 """The number of pairs that ``iterate`` reads at once."""
 READERS_MAX: Final = 512
 ENTRIES_BETWEEN_LOOKS: Final = 512
-"""After so many entries were read or written, a write looks whether too much of the file is in memory."""
+"""After so many entries or pages were read or written, the database looks whether too much of it is in memory."""
 
 _NO_SPACE: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.ENOMEM)
 
@@ -87,15 +87,17 @@ class LmdbDatabase:
             return pending[key]
         if not 0 < len(key) <= KEY_BYTES_MAX:
             return None
-        self._entries_used += 1
         with self._map_lock:
             self._check_open()
             try:
                 with self._environment.begin() as transaction:
                     value: bytes | None = transaction.get(key)
-                    return value
             except lmdb.Error as error:
                 raise _database_error(error, self._path) from error
+            self._entries_used += 1 + len(value or b"") // self._page_size
+            if self._entries_used >= ENTRIES_BETWEEN_LOOKS:  # clients read much faster than blocks are written
+                self._let_go()
+            return value
 
     def get_many(self, keys: Sequence[bytes]) -> list[bytes | None]:
         """The values in the order of ``keys``, all from the same moment."""
@@ -217,8 +219,12 @@ class LmdbDatabase:
         self._entries_used += len(ordered)
         # a look takes longer than a small write, unless that waits for the disk
         if self._synced or self._entries_used >= ENTRIES_BETWEEN_LOOKS:
-            self._entries_used = 0
-            mapped_files.let_go(self._data_file)
+            self._let_go()
+
+    def _let_go(self) -> None:
+        """Release pages of the map if too many are in memory. The caller holds a lock, so that the map stays."""
+        self._entries_used = 0
+        mapped_files.let_go(self._data_file)
 
     def _grow(self, batch_bytes: int) -> None:
         size = self._environment.info()["map_size"]

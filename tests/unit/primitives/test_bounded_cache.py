@@ -27,3 +27,14 @@ def test_bounded_by_weight():
         cache.put(number, b" " * 20)
     assert cache.get("heavy") is None
     assert sum(len(value) for value in {**cache._old, **cache._young}.values()) <= 140
+
+
+def test_room_is_made_before_a_large_value():
+    cache = BoundedCache(100, len)
+    for name in "ab":
+        cache.put(name, b" " * 60)
+    cache.make_room()
+    cache.make_room()
+    assert cache.unknown("ab") == ["a"]
+    cache.put("c", b" " * 60)
+    assert cache.unknown("abc") == ["a"]

@@ -13,6 +13,7 @@ KEYS = {
     "HEADER": schema.header(HASH),
     "BODY": schema.body(HASH),
     "RECEIPTS": schema.receipts(HASH),
+    "SENDERS": schema.senders(HASH),
     "ACCESS_LIST": schema.access_list(HASH),
     "SEAL": schema.seal(HASH),
     "OPERATIONS": schema.operations(HASH),

@@ -47,14 +47,25 @@ def test_a_write_lets_go_of_pages_when_they_are_many(tmp_path: Path, monkeypatch
 
 
 def test_after_many_reads_a_small_write_lets_go_of_pages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(mapped_files.let_go, "__defaults__", (2**40,))
     database = filled(tmp_path)
-    assert all(database.get(number.to_bytes(4, "big")) for number in range(ENTRIES_BETWEEN_LOOKS))
+    assert all(database.get(number.to_bytes(4, "big")) for number in range(ENTRIES_BETWEEN_LOOKS - 1))
     held = mapped_files.mapped_bytes()
     monkeypatch.setattr(mapped_files.let_go, "__defaults__", (held - 8 * MB,))
     small = Batch()
     small.put(b"head", b"1")
     database.write(small, durable=True)
     assert mapped_files.mapped_bytes() < held - 8 * MB
+    database.close()
+
+
+def test_reads_alone_let_go_of_pages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    database = filled(tmp_path)
+    mapped_files.let_go((tmp_path / "data.mdb").resolve(), 0)
+    without = mapped_files.mapped_bytes()
+    monkeypatch.setattr(mapped_files.let_go, "__defaults__", (without,))
+    assert all(database.get(number.to_bytes(4, "big")) == VALUE for number in range(4_000))
+    assert mapped_files.mapped_bytes() < without + 8 * MB
     database.close()
 
 

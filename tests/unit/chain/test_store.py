@@ -1,0 +1,75 @@
+"""Blocks that are read from the database again: their senders, and what stays in memory."""
+
+import pytest
+
+from evmesh.node.chain import store
+from evmesh.node.chain.store import ChainStore, CorruptDatabase
+from evmesh.node.storage import schema
+from evmesh.node.storage.database import Batch, MemoryDatabase
+from evmesh.node.types.blocks import Block
+from evmesh.node.types.transactions import Transaction
+from tests.builders import address, advance, make_chain, transfer
+
+
+@pytest.fixture
+def recovered(monkeypatch):
+    """The transactions whose senders are recovered."""
+    found, real = [], Transaction._recovered
+    monkeypatch.setattr(Transaction, "_recovered", lambda tx: found.append(tx.hash) or real(tx))
+    return found
+
+
+async def stored_block():
+    """A database, and the hash of a block with two transactions in it."""
+    database = MemoryDatabase()
+    return database, (await advance(make_chain(database), transfer(0, 0), transfer(1, 0))).hash
+
+
+def senders_in(database, block_hash):
+    return [tx.sender for tx in ChainStore(database).block(block_hash).transactions]
+
+
+async def test_senders_are_not_recovered_again(recovered):
+    database, block_hash = await stored_block()
+    recovered.clear()
+    assert senders_in(database, block_hash) == [address(0), address(1)]
+    assert recovered == []
+
+
+async def test_a_block_that_an_earlier_version_stored_has_its_senders_recovered(recovered):
+    database, block_hash = await stored_block()
+    batch = Batch()
+    batch.delete(schema.senders(block_hash))
+    database.write(batch, durable=True)
+    recovered.clear()
+    assert senders_in(database, block_hash) == [address(0), address(1)]
+    assert len(recovered) == 2
+
+
+async def test_damaged_senders_are_an_error():
+    database, block_hash = await stored_block()
+    batch = Batch()
+    batch.put(schema.senders(block_hash), bytes(39))
+    database.write(batch, durable=True)
+    with pytest.raises(CorruptDatabase, match="senders"):
+        senders_in(database, block_hash)
+
+
+def test_storing_a_block_that_was_not_executed_recovers_nothing(recovered):
+    chain, batch = make_chain(), Batch()
+    known = transfer(0, 0)
+    assert known.sender == address(0)
+    recovered.clear()
+    block = Block(chain.head, (known, Transaction(2, 0, 21_000, None, 0, b"", 1, 1, 1)))
+    chain.store.stage_block(batch, block, ())
+    assert schema.senders(block.hash) not in batch.entries
+    assert recovered == []
+
+
+async def test_a_very_large_block_is_only_cached_when_it_is_read(monkeypatch):
+    monkeypatch.setattr(store, "REMEMBERED_TRANSACTIONS_MAX", 1)
+    chain = make_chain()
+    small, large = await advance(chain, transfer(0, 0)), await advance(chain, transfer(0, 1), transfer(1, 0))
+    assert (chain.store.is_cached(small.hash), chain.store.is_cached(large.hash)) == (True, False)
+    assert (chain.block_by_hash(large.hash), len(chain.receipts_of(large.hash))) == (large, 2)
+    assert chain.store.is_cached(large.hash)
