@@ -43,6 +43,8 @@ class StatementPool:
     def add_vote(self, attestation: Attestation) -> Slashing | None:
         """Add a vote. Returns evidence if it conflicts with an earlier one."""
         validator, source, target = attestation.validator, attestation.source.epoch, attestation.target.epoch
+        if self.knows(attestation):
+            return None  # as most votes in blocks; each later vote has been compared with it
         if validator not in self.evidence:
             for epoch, votes in self._votes.items():
                 held = votes.get(validator)
