@@ -40,6 +40,11 @@ class BoundedCache(Generic[K, V]):
                 self.put(key, value)
         return value
 
+    def peek(self, key: K) -> V | None:
+        """As ``get``, but this does not count as a use."""
+        value = self._young.get(key)
+        return self._old.get(key) if value is None else value
+
     def unknown(self, keys: Iterable[K]) -> list[K]:
         """Those of the keys that have no entry. This does not count as a use of the others."""
         young, old = self._young, self._old

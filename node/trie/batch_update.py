@@ -8,6 +8,7 @@ loses its other children merges with it.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import partial
 
 from evmesh.node.crypto.hashes import EMPTY_TRIE_ROOT, keccak256
 from evmesh.node.primitives import rlp
@@ -48,7 +49,7 @@ def update(
     if functions and reference != EMPTY_REFERENCE and all(len(key) == KEY_BYTES for key, _ in pairs):
         made: dict[Hash32, bytes] = {}
         _, update_trie = functions[0]
-        new_root = update_trie(cache.recent, cache.passing, root, pairs, _Later(cache, pairs, made), made)
+        new_root = update_trie(cache.recent, cache.passing, root, pairs, partial(_in_python, cache, pairs, made), made)
         if new_root is not None:
             cache.remember(made)
             return new_root, made
@@ -66,16 +67,17 @@ def update(
     return new_root, batch.nodes
 
 
-class _Later:
-    """Changes what the compiled function does not, which is rare. So most updates need no ``_Batch``."""
-
-    def __init__(self, cache: NodeCache, pairs: list[tuple[bytes, bytes]], nodes: dict[Hash32, bytes]) -> None:
-        self._given = cache, pairs, nodes
-        self._batch: _Batch | None = None
-
-    def __call__(self, child: bytes, depth: int, first: int, end: int) -> bytes:
-        self._batch = self._batch or _Batch(*self._given)
-        return self._batch.reference_below(child, depth, first, end)
+def _in_python(
+    cache: NodeCache,
+    pairs: list[tuple[bytes, bytes]],
+    nodes: dict[Hash32, bytes],
+    child: bytes,
+    depth: int,
+    first: int,
+    end: int,
+) -> bytes:
+    """Make the changes below a child that the compiled function leaves to Python, which is rare."""
+    return _Batch(cache, pairs[first:end], nodes).reference_below(child, depth, 0, end - first)
 
 
 class _Batch:

@@ -44,24 +44,21 @@ class NodeCache:
         """The RLP of the node. Raises MissingNode."""
         encoded = self._nodes.get(node_hash)
         if encoded is None:
-            encoded = self._read(node_hash)
+            encoded = self.passing(node_hash)
             self._nodes.put(node_hash, encoded)
         return encoded
 
     def passing(self, node_hash: bytes) -> bytes:
         """As ``encoded``, without adding the node to the cache: for nodes that the caller replaces."""
-        return self._nodes.get(node_hash) or self._read(node_hash)
+        encoded = self._nodes.peek(node_hash) or self._source(node_hash)
+        if encoded is None:
+            raise MissingNode(node_hash)
+        return encoded
 
     @property
     def recent(self) -> dict[bytes, bytes]:
         """Some nodes by hash, for quick reading. The others come from ``encoded`` or ``passing``."""
         return self._nodes.recent
-
-    def _read(self, node_hash: bytes) -> bytes:
-        encoded = self._source(node_hash)
-        if encoded is None:
-            raise MissingNode(node_hash)
-        return encoded
 
     def node(self, node_hash: bytes) -> Node:
         """The decoded node, which the caller may change. Raises MissingNode or MalformedNode."""

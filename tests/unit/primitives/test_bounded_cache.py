@@ -29,6 +29,15 @@ def test_bounded_by_weight():
     assert sum(len(value) for value in {**cache._old, **cache._young}.values()) <= 140
 
 
+def test_a_look_does_not_keep_an_entry():
+    cache = BoundedCache(4)
+    found = []
+    for number in range(6):
+        cache.put(number, number)
+        found.append(cache.peek(0))
+    assert found == [0, 0, 0, 0, None, None]
+
+
 def test_room_is_made_before_a_large_value():
     cache = BoundedCache(100, len)
     for name in "ab":
