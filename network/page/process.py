@@ -1,7 +1,7 @@
 """The process that serves the cluster page: ``… process RUN_DIR``.
 
-It listens at once, but loads the server for the first visitor: that takes as long as the start of all nodes, and nobody
-looks at most networks. It ends on request, or when no node has run for a while.
+It listens at once, but loads the server for the first visitor: that takes a third of a second, and nobody looks at
+most networks. It ends on request, or when no node has run for a while.
 """
 
 from __future__ import annotations

@@ -19,7 +19,7 @@ from evmesh.node.runtime.workers import Workers
 MMAP_THRESHOLD: Final = 2 * 1024 * 1024
 """Values of at least so many bytes get their own mapping, which is returned when they are freed.
 
-Full blocks and their receipts are smaller. With new pages for each copy, page faults took a sixth of a block's time.
+Full blocks and their receipts are smaller. A node copies them several times, and each new mapping costs page faults.
 """
 TRIM_THRESHOLD: Final = 4 * 1024 * 1024
 """So many free bytes can stay at the end of a heap. With fewer, each large answer needs new pages from the system."""
