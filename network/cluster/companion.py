@@ -39,6 +39,7 @@ _MODULES: Final = {
 }
 APPLY_SECONDS: Final = 10.0
 PAGE_SECONDS: Final = 5.0
+REMOTE_SECONDS: Final = 10.0
 _POLL_SECONDS: Final = 0.005
 
 
@@ -128,9 +129,19 @@ def start(run: RunDirectory, name: str, server: WarmServer | None = None) -> Pro
 
 
 def start_remote(run: RunDirectory, server: WarmServer | None = None) -> None:
-    """Start the process that fetches another chain's state, if the network uses one and it does not run."""
-    if folder_of(run, COMPANION_REMOTE).exists():
-        start(run, COMPANION_REMOTE, server)
+    """Start the process that fetches another chain's state, if the network uses one and it does not run.
+
+    Waits until it listens, because nodes and their clients need it at once. If it does not, the nodes say so.
+    """
+    folder = folder_of(run, COMPANION_REMOTE)
+    if not folder.exists():
+        return
+    from evmesh.node.chain.pinned_facts import read_door  # not at the top: other networks need nothing of the chain
+
+    record = start(run, COMPANION_REMOTE, server)
+    deadline = time.monotonic() + patient(REMOTE_SECONDS)
+    while read_door(folder).get("pid") != record.pid and record.alive and time.monotonic() < deadline:
+        time.sleep(_POLL_SECONDS)
 
 
 def log_of(run: RunDirectory, name: str) -> Path:
