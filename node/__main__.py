@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import errno
 import gc
 import signal
 import sys
@@ -31,7 +32,7 @@ from evmesh.node.node import Node, WrapEngine
 from evmesh.node.pool_journal import FILE_NAME as JOURNAL_FILE
 from evmesh.node.primitives.visible_text import visible
 from evmesh.node.protocols.copied_facts import open_facts
-from evmesh.node.rpc.server import PortBusy, ServerConfig
+from evmesh.node.rpc.server import ServerConfig
 from evmesh.node.runtime import event_loop
 from evmesh.node.runtime.http_client import HttpClient
 from evmesh.node.runtime.platform import allocator
@@ -227,10 +228,12 @@ def _carry_on(make: Callable[[], Service], runtime: Runtime, log: Log) -> int:
         return event_loop.run(lambda: _serve(make, runtime, log))
     except (ConfigError, GenesisError, KeyFileError, WrongGenesis) as error:
         return _refused(str(error), UNUSABLE)
-    except (DatabaseLocked, PortBusy) as error:
+    except DatabaseLocked as error:
         return _refused(str(error), BUSY)
-    except (DatabaseError, CorruptDatabase, OSError) as error:
+    except (DatabaseError, CorruptDatabase) as error:
         return _refused(str(error), FAILED)
+    except OSError as error:
+        return _refused(str(error), BUSY if error.errno == errno.EADDRINUSE else FAILED)
 
 
 def load_genesis(config: NodeConfig) -> Genesis:

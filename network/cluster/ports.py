@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import random
 import socket
 import time
 from collections.abc import Collection
+from itertools import chain, islice
 from pathlib import Path
 from typing import Final
 
@@ -17,6 +19,7 @@ from evmesh.node.runtime.platform import port_holder
 DYNAMIC_RANGE: Final = range(12_000, 30_000)
 """Below the ports that systems use for outgoing connections, and below evmesh's default ports."""
 LETTING_GO_SECONDS: Final = 3.0
+_CONNECT_SECONDS: Final = 0.1
 _CHANCE: Final = random.SystemRandom()
 """Not the global generator, because test tools give it the same seed in all of their processes."""
 
@@ -44,12 +47,10 @@ def reachable(host: str) -> str:
 
 def is_free(host: str, port: int) -> bool:
     """Whether a server could listen there now."""
-    family = socket.AF_INET6 if ":" in host else socket.AF_INET
-    with socket.socket(family, socket.SOCK_STREAM) as probe:
+    with _socket(host) as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # as servers do: ignore old connections
         try:
-            probe.bind((host, port))
-            probe.listen(1)
+            probe.bind((host, port))  # without listening, which would take the port from a server that starts now
         except OSError:
             return False
     return True
@@ -75,12 +76,38 @@ def holder_of(port: int) -> Holder | None:
 
 
 def pick_free(host: str, count: int, taken: Collection[int] = ()) -> list[int]:
-    """Choose ``count`` free ports at random, so that several runs rarely choose the same. Excludes ``taken``."""
-    chosen: list[int] = []
-    for _ in range(2000):
-        if len(chosen) == count:
-            return chosen
-        port = _CHANCE.choice(DYNAMIC_RANGE)
-        if port not in chosen and port not in taken and is_free(host, port):
-            chosen.append(port)
-    raise Busy(f"no {count} free ports found on {host}", "name a free range with --port")
+    """Choose ``count`` free ports, none of ``taken``, and reserve them until their servers listen. Raises Busy."""
+    first = _CHANCE.randrange(len(DYNAMIC_RANGE))
+    chosen: dict[int, None] = {}
+    for usable in (_reserve, is_free):  # many starts within a minute may have reserved all
+        candidates = chain(DYNAMIC_RANGE[first:], DYNAMIC_RANGE[:first])
+        found = (port for port in candidates if port not in taken and port not in chosen and usable(host, port))
+        chosen.update(dict.fromkeys(islice(found, count - len(chosen))))
+    if len(chosen) < count:
+        raise Busy(f"no {count} free ports found on {host}", "name a free range with --port")
+    return list(chosen)
+
+
+def _reserve(host: str, port: int) -> bool:
+    """Keep other calls of ``pick_free``, in any process, from a port for about a minute. False if it is not free.
+
+    Leaves a closed connection on the port (TCP's TIME_WAIT). Then only a socket with SO_REUSEADDR can have the port:
+    servers set that option, and the first ``bind`` here does not.
+    """
+    with _socket(host) as listener, _socket(host) as client:
+        try:
+            listener.bind((host, port))
+            listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # Linux wants it of the old connection too
+            listener.listen(1)
+        except OSError:
+            return False
+        listener.settimeout(_CONNECT_SECONDS)
+        client.setblocking(False)
+        client.connect_ex((reachable(host), port))
+        with contextlib.suppress(OSError):  # a firewall may be in the way; the port is free all the same
+            listener.accept()[0].close()  # the end that closes first stays in TIME_WAIT
+    return True
+
+
+def _socket(host: str) -> socket.socket:
+    return socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_STREAM)

@@ -97,9 +97,17 @@ class Supervisor:
 
     def _start_links(self) -> None:
         """Start the links before the nodes, which otherwise would have to wait before they dial again."""
-        if links.Wiring.read(self.run.path) is not None:
+        wiring = links.Wiring.read(self.run.path)
+        if wiring is None:
+            return
+        try:
             companion.start(self.run, companion.COMPANION_LINKS, self._server)
             companion.apply(self.run, read_board(self.run.path))
+        except Failure:
+            companion.stop_all(self.run)
+            if busy := [port for port in wiring.ports.values() if not ports.is_free(wiring.host, port)]:
+                raise port_holders.refusal(wiring.host, busy, "start a new network, which takes other ports") from None
+            raise
 
     def wait_connected(self) -> bool:
         """Wait until all nodes are connected to each other. False if some are not after a time limit."""

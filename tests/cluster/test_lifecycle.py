@@ -16,9 +16,11 @@ from pathlib import Path
 import pytest
 
 from evmesh.network.cluster import companion
+from evmesh.network.cluster.links import Wiring
 from evmesh.network.cluster.process import ProcessRecord, kill_all
 from evmesh.network.cluster.readiness import wait_height
 from evmesh.network.cluster.run_directory import RunDirectory
+from evmesh.network.provision import begin
 
 
 def wait_line(process, text):
@@ -159,6 +161,25 @@ def test_a_busy_port_is_named_with_its_holder(shell):
     assert (code, error["port"]) == (5, port)
     assert str(os.getpid()) in error["message"]
     assert "--port" in error["hint"]
+
+
+@pytest.mark.parametrize("whose", ["http", "p2p", "link"])
+def test_a_network_takes_other_ports_if_a_program_is_faster(start_network, monkeypatch, whose):
+    holders = []
+
+    def begin_and_lose_a_port(*arguments, **settings):
+        run = begin(*arguments, **settings)
+        if not holders:
+            node, wiring = run.node("n1"), Wiring.read(run.path)
+            port = {"http": node.http_port, "p2p": node.p2p_port, "link": wiring.ports["n0", "n1"]}[whose]
+            holders.append(socket.create_server(("127.0.0.1", port)))
+        return run
+
+    monkeypatch.setattr("evmesh.network.lab.processes.begin", begin_and_lose_a_port)
+    try:
+        assert len(start_network(nodes=2).running) == 2
+    finally:
+        holders[0].close()
 
 
 @pytest.fixture

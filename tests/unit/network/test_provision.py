@@ -227,7 +227,8 @@ def test_the_page_takes_the_next_port_unless_one_was_named():
 
 
 def test_free_ports_are_all_different(monkeypatch):
-    monkeypatch.setattr(ports, "DYNAMIC_RANGE", range(20_000, 20_040))
+    monkeypatch.setattr(ports, "DYNAMIC_RANGE", range(20_000, 20_016))
+    monkeypatch.setattr(ports, "_reserve", lambda host, port: True)
     manifest = Manifest().with_values({"nodes": 8, "port": 0, "p2p_port": 0}, "test")
     places, _ = provision.choose_places(manifest)
     assert len({port for place in places.values() for port in (place.http_port, place.p2p_port)}) == 16
