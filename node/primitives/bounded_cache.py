@@ -55,6 +55,11 @@ class BoundedCache(Generic[K, V]):
         """Some entries, among them those used last, for quick reading. Look up others with ``get``."""
         return self._young
 
+    @property
+    def older(self) -> dict[K, V]:
+        """The other entries. Reading them here does not count as a use."""
+        return self._old
+
     def put(self, key: K, value: V) -> None:
         """Add or replace a value."""
         young = self._young

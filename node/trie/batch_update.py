@@ -49,7 +49,7 @@ def update(
     if functions and reference != EMPTY_REFERENCE and all(len(key) == KEY_BYTES for key, _ in pairs):
         made: dict[Hash32, bytes] = {}
         _, update_trie = functions[0]
-        new_root = update_trie(cache.recent, cache.passing, root, pairs, partial(_in_python, cache, pairs, made), made)
+        new_root = update_trie(*cache.places(), root, pairs, partial(_in_python, cache, pairs, made), made)
         if new_root is not None:
             cache.remember(made)
             return new_root, made

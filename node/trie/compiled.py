@@ -1,6 +1,6 @@
 """The compiled functions for tries whose keys have 32 bytes, if the native machine is here.
 
-They read nodes from a dictionary or, if a node is not there, from a function, whose errors they raise.
+They read nodes from dictionaries or, if a node is not there, from a function, whose errors they raise.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ from collections.abc import Callable
 from typing import Final, TypeAlias
 
 from evmesh.node.primitives.scalars import Hash32
+from evmesh.node.trie.nodes import NodeSource
 
 KEY_BYTES: Final = 32
 Known: TypeAlias = dict[bytes, bytes]
@@ -18,7 +19,7 @@ Change: TypeAlias = Callable[[bytes, int, int, int], bytes]
 FindValue: TypeAlias = Callable[[Known, Read, bytes, bytes], bytes | None]
 """The value of a key in the trie with this root."""
 UpdateTrie: TypeAlias = Callable[
-    [Known, Read, bytes, list[tuple[bytes, bytes]], Change, dict[Hash32, bytes]], Hash32 | None
+    [Known, Known, NodeSource, bytes, list[tuple[bytes, bytes]], Change, dict[Hash32, bytes]], Hash32 | None
 ]
 """The root after sorted changes. The last arguments change what is rare, and get the new nodes. None: use Python."""
 

@@ -55,9 +55,13 @@ class NodeCache:
             raise MissingNode(node_hash)
         return encoded
 
+    def places(self) -> tuple[dict[bytes, bytes], dict[bytes, bytes], NodeSource]:
+        """Where ``passing`` looks, in its order, for compiled code."""
+        return self._nodes.recent, self._nodes.older, self._source
+
     @property
     def recent(self) -> dict[bytes, bytes]:
-        """Some nodes by hash, for quick reading. The others come from ``encoded`` or ``passing``."""
+        """Some nodes by hash, for quick reading. The others come from ``encoded``."""
         return self._nodes.recent
 
     def node(self, node_hash: bytes) -> Node:

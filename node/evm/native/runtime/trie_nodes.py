@@ -72,9 +72,10 @@ class Nodes(Struct):
 
     python: ptr
     known: ptr
-    """A dictionary of nodes by hash."""
+    older: ptr
+    """Dictionaries of nodes by hash. The second may be null."""
     read: ptr
-    """A function for those that are not in it."""
+    """A function for those that are not in them."""
 
 
 def node_of(nodes: Nodes, name: ptr) -> ptr:
@@ -84,6 +85,8 @@ def node_of(nodes: Nodes, name: ptr) -> ptr:
     if is_null(key):
         return key
     found: ptr = ptr(ask(python.get_item, nodes.known, u64(key)))
+    if is_null(found) and not is_null(nodes.older):
+        found = ptr(ask(python.get_item, nodes.older, u64(key)))
     if likely(not is_null(found)):
         ask(python.keep, found)
     else:
@@ -95,9 +98,10 @@ def node_of(nodes: Nodes, name: ptr) -> ptr:
 def find_value(state: ptr, arguments: ptr, count: u64) -> ptr:
     """The value of a key, or None. ``arguments``: known nodes, a function for others, the root's hash, the key."""
     python = Python(state + BYTES)
-    nodes = Nodes(scratch(24))
+    nodes = Nodes(scratch(32))
     nodes.python = ptr(python)
     nodes.known = load_pointer(arguments)
+    nodes.older = ptr(0)
     nodes.read = load_pointer(arguments, 8)
     key: ptr = load_pointer(arguments, 24) + BYTES
     name: ptr = load_pointer(arguments, 16) + BYTES

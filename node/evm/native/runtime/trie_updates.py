@@ -1,7 +1,7 @@
 """Changes Merkle-Patricia tries (Yellow Paper, appendix D) whose keys have 32 bytes.
 
 ``node/trie/batch_update.py`` has the same in Python, and does for this module what is rare in the large tries of the
-state: to change extensions, and branches that could lose all children but one.
+state: to split extensions, and to change branches that could lose all children but one.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ from evmesh.node.evm.native.runtime.trie_nodes import (
 
 DONE: Final = 0
 REFUSED: Final = 1
-"""Python has to make all changes: there is a node that its parent contains."""
+"""Python has to make all changes: a node is missing, or its parent contains it."""
 FAILED: Final = 2
 """A function of Python has raised an error."""
 
@@ -53,27 +53,28 @@ class Update(Nodes):
     """Tuples of keys and values. An empty value deletes."""
 
 
-UPDATE_BYTES: Final = 48
+UPDATE_BYTES: Final = 56
 
 
 def update_trie(state: ptr, arguments: ptr, count: u64) -> ptr:
     """The root's hash after changes, or None if Python has to make them.
 
-    ``arguments``: known nodes, a function for others, the root's hash, a list of pairs, and ``other`` and ``made`` of
-    an ``Update``.
+    ``arguments``: two dictionaries of known nodes, a function that returns another node or None, the root's hash, a
+    list of pairs, and ``other`` and ``made`` of an ``Update``.
     """
     python = Python(state + BYTES)
     update = Update(scratch(UPDATE_BYTES))
     update.python = ptr(python)
     update.known = load_pointer(arguments)
-    update.read = load_pointer(arguments, 8)
-    changes: ptr = load_pointer(arguments, 24)
+    update.older = load_pointer(arguments, 8)
+    update.read = load_pointer(arguments, 16)
+    changes: ptr = load_pointer(arguments, 32)
     update.pairs = load_pointer(changes, LIST_ITEMS)
-    update.other = load_pointer(arguments, 32)
-    update.made = load_pointer(arguments, 40)
+    update.other = load_pointer(arguments, 40)
+    update.made = load_pointer(arguments, 48)
     reference: ptr = scratch(REFERENCE_BYTES)
     store8(reference, 0, 0xA0)
-    copy_bytes(reference + 1, load_pointer(arguments, 16) + BYTES, 32)
+    copy_bytes(reference + 1, load_pointer(arguments, 24) + BYTES, 32)
     status: u64 = change_node(update, 0, 0, load64(changes, COUNT), reference)
     if status == FAILED:
         return ptr(0)
@@ -103,6 +104,9 @@ def change_node(update: Update, depth: u64, first: u64, end: u64, reference: ptr
     holder: ptr = node_of(Nodes(ptr(update)), reference + 1)
     if is_null(holder):
         return u64(FAILED)
+    if holder == Python(update.python).none:
+        ask(Python(update.python).release, holder)
+        return u64(REFUSED)
     node: ptr = holder + BYTES
     item: ptr = node + head_bytes(node)
     second: ptr = item + item_bytes(item)
@@ -112,9 +116,30 @@ def change_node(update: Update, depth: u64, first: u64, end: u64, reference: ptr
     elif load8(item + string_head(item)) & 0x20 != 0:
         status = change_leaf(update, node, depth, first, end, reference)
     else:
-        status = change_in_python(update, reference, REFERENCE_BYTES, depth, first, end, reference)
+        status = change_extension(update, node, depth, first, end, reference)
     ask(Python(update.python).release, holder)
     return status
+
+
+def change_extension(update: Update, node: ptr, depth: u64, first: u64, end: u64, reference: ptr) -> u64:
+    """Make changes below an extension. Parameters as for ``change_node``."""
+    path: ptr = node + head_bytes(node)
+    child: ptr = path + item_bytes(path)
+    shared: u64 = path_length(path, key_at(update, first), depth)
+    on_path: bool = shared != 0 and path_length(path, key_at(update, end - 1), depth) != 0
+    if not on_path or load8(child) != 0xA0 or deletions_in(update, first, end) != 0:
+        return change_in_python(update, reference, REFERENCE_BYTES, depth, first, end, reference)
+    below: ptr = scratch(REFERENCE_BYTES)
+    copy_bytes(below, child, REFERENCE_BYTES)
+    status: u64 = change_node(update, depth + shared - 1, first, end, below)
+    if status != DONE:
+        return status
+    # the child is still a branch, so only its hash changes
+    room_end: ptr = Python(update.python).room_end
+    start: ptr = room_end - item_bytes(node)
+    copy_bytes(start, node, child - node)
+    copy_bytes(room_end - REFERENCE_BYTES, below, REFERENCE_BYTES)
+    return add_node(update, start, reference)
 
 
 class Leaf(Struct):
