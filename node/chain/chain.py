@@ -92,10 +92,12 @@ class Chain:
         self.chain_id = genesis.chain_id
         self.schedule = genesis.schedule
         self.vm = vm
-        self.store = ChainStore(database)
+        # users of a development chain can set a nonce back, and send the same transaction again
+        self.store = ChainStore(database, backlog=not genesis.consensus.dev)
         self._logs = LogSearch(self.store)
         self.feed = Feed()
         marks = _open(self.store, genesis, log)
+        self.store.restore_backlog()
         self.genesis_hash = genesis.block().hash
         self._candidates = Candidates()
         self.pinned = pinned
@@ -292,7 +294,7 @@ class Chain:
 
     def transaction_location(self, transaction_hash: bytes) -> tuple[Hash32, int] | None:
         """(block hash, index) of a canonical transaction."""
-        location = self.store.transaction_location(transaction_hash)
+        location = self.store.transactions.location(transaction_hash)
         if location is not None:
             header = self._views.header(location[0])
             if header is not None and header.number > self.head.number:

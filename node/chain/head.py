@@ -145,6 +145,7 @@ class Head:
                 elif changed is not None:
                     changed.update(dict.fromkeys(candidate.changed))
             self._store.stage_canonical(batch, block)
+        backlog = self._store.transactions.stage(batch, added, removed)
         for block_hash, seal in seals.items():
             self._store.stage_seal(batch, block_hash, seal)
         self._store.stage_mark(batch, "head", head.hash)
@@ -162,6 +163,7 @@ class Head:
             self._store.ground_written(head, step.ground)
         finality_advanced = finalized.number > self.finalized.number
         self.head, self.safe, self.finalized = head, safe, finalized
+        self._store.transactions.backlog = backlog
         self._store.note_canonical(added, removed)
         for block in added:
             candidate = self._candidates.get(block.hash)

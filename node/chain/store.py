@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
 from evmesh.node.chain.ground import Ground, decode_ground
+from evmesh.node.chain.transaction_index import TransactionIndex
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.bounded_cache import BoundedCache
@@ -48,8 +49,10 @@ def _weight_of_receipts(receipts: tuple[Receipt, ...]) -> int:
 class ChainStore:
     """Reads the database and stages writes. Caches blocks and receipts by block hash, so that entries never change."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: Database, backlog: bool = False) -> None:
+        """``backlog``: whether the transactions of large blocks are indexed little by little."""
         self.database = database
+        self.transactions = TransactionIndex(database, backlog)
         self.on_nodes: Callable[[Iterable[bytes]], None] | None = None
         """Called with the hashes of trie nodes that are about to be written."""
         self._canonical: dict[int, Header] = {}
@@ -165,11 +168,6 @@ class ChainStore:
             if number > last:
                 return
             yield number, Hash32(block_hash)
-
-    def transaction_location(self, transaction_hash: bytes) -> tuple[Hash32, int] | None:
-        """(block hash, index) of a canonical transaction."""
-        raw = self.database.get(schema.transaction(transaction_hash))
-        return None if raw is None else (Hash32(raw[:32]), int.from_bytes(raw[32:], "big"))
 
     def mark(self, name: str) -> Hash32 | None:
         """The block hash that is stored as "genesis", "head", "safe" or "finalized"."""
@@ -287,17 +285,12 @@ class ChainStore:
             entries[schema.CODE + code_hash] = code
 
     def stage_canonical(self, batch: Batch, block: Block) -> None:
-        """Index the block by its number, and its transactions by their hashes."""
-        entries, block_hash = batch.entries, block.header.hash
-        entries[schema.canonical(block.header.number)] = block_hash
-        for index, tx in enumerate(block.transactions):
-            entries[schema.TRANSACTION + tx.hash] = block_hash + index.to_bytes(4, "big")
+        """Index the block by its number."""
+        batch.entries[schema.canonical(block.header.number)] = block.header.hash
 
     def stage_uncanonical(self, batch: Batch, block: Block) -> None:
-        """Delete the index entries of ``stage_canonical``. Call it before staging the blocks that replace this one."""
+        """Delete the entry of ``stage_canonical``. Call it before staging the blocks that replace this one."""
         batch.delete(schema.canonical(block.number))
-        for tx in block.transactions:
-            batch.delete(schema.transaction(tx.hash))
 
     def stage_seal(self, batch: Batch, block_hash: bytes, seal: bytes) -> None:
         """Store the consensus engine's proof for a block."""
@@ -338,11 +331,20 @@ class ChainStore:
             version = rlp.as_int(rlp.decode(raw), "schema version")
         except rlp.RLPError as error:
             raise CorruptDatabase(f"schema version is unreadable: {error}") from error
-        if version != schema.SCHEMA_VERSION:
+        if version not in (schema.SCHEMA_VERSION, schema.VERSION_WITH_BACKLOG):
             raise CorruptDatabase(
-                f"the database has layout {version}, this version supports {schema.SCHEMA_VERSION}; use a new directory"
+                f"the database has layout {version}, this version supports up to {schema.VERSION_WITH_BACKLOG};"
+                " upgrade evmesh or use a new directory"
             )
         return True
+
+    def restore_backlog(self) -> None:
+        """Rebuild the backlog of the index of transactions. Raises CorruptDatabase."""
+        for block_hash in self.transactions.listed():
+            block = self.block(block_hash)
+            if block is None:
+                raise CorruptDatabase(f"block 0x{block_hash.hex()}, whose transactions are not indexed yet, is missing")
+            self.transactions.restore(block)
 
     def stage_schema(self, batch: Batch) -> None:
         """Record the version of the database layout."""

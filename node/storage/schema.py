@@ -13,13 +13,15 @@
 | o | block hash | state changes that consensus prescribed for the block |
 | u | number, 8 bytes ‖ block hash | empty: the block was stored before it was final |
 | N | number, 8 bytes | canonical block hash |
-| t | transaction hash | canonical block hash ‖ index, 4 bytes |
+| t | transaction hash | canonical block hash ‖ index, 4 bytes; may be missing for the blocks of the backlog |
 | B | block hash | development: state and header fields with which the next block starts, if users have changed them |
 | L | number, 8 bytes | development: a decision, with its seal and the position after it |
 | S | number, 8 bytes | development: the position at a snapshot |
 | m | mark name | head, safe, finalized, genesis: block hash; schema version; state-from, blocks-from: lowest height |
 | w | sequence, 8 bytes | consensus log record |
 | e | sequence, 8 bytes | evidence against a validator |
+
+The mark "backlog" has the hashes of the canonical blocks whose transactions are not all in table t yet.
 """
 
 from __future__ import annotations
@@ -29,6 +31,8 @@ from functools import cache
 from typing import Final
 
 SCHEMA_VERSION: Final = 1
+VERSION_WITH_BACKLOG: Final = 2
+"""The version while table t has a backlog, so that releases that would miss these transactions refuse the database."""
 
 NODE: Final = b"n"
 CODE: Final = b"c"

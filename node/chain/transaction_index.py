@@ -1,0 +1,125 @@
+"""Finds a canonical transaction by its hash.
+
+Hashes are random, so in a large index each new entry changes another page of the database. Therefore the entries of a
+large block wait in a backlog. Each block writes one of PARTS ranges of hashes, for all blocks in the backlog, and these
+entries share their pages. The database lists the blocks of the backlog, so that a node that starts can rebuild it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from evmesh.node.primitives import rlp
+from evmesh.node.primitives.frozen import frozen
+from evmesh.node.primitives.scalars import Hash32
+from evmesh.node.storage import schema
+from evmesh.node.storage.database import Batch, Database
+from evmesh.node.types.blocks import Block
+
+LARGE: Final = 256
+"""The number of transactions from which a block's entries wait."""
+PARTS: Final = 32
+_ENTRY_BYTES: Final = 36
+
+Location = tuple[Hash32, int]
+"""The hash of a block, and a transaction's index in it."""
+
+
+@frozen
+class Backlog:
+    """Entries that the database may not have yet."""
+
+    blocks: Mapping[Hash32, Mapping[int, bytes]]
+    """By block and part, one behind the other: a transaction's hash and its index (4 bytes)."""
+
+    def find(self, transaction_hash: bytes) -> Location | None:
+        """Where a transaction is, if it is in the backlog."""
+        if len(transaction_hash) != 32:
+            return None
+        part = _part_of(transaction_hash)
+        for block_hash, parts in self.blocks.items():
+            entries = parts.get(part, b"")
+            at = entries.find(transaction_hash)
+            if at >= 0 and at % _ENTRY_BYTES == 0:
+                return block_hash, int.from_bytes(entries[at + 32 : at + _ENTRY_BYTES], "big")
+        return None
+
+
+class TransactionIndex:
+    """The index in the database, and its backlog. All threads can read."""
+
+    def __init__(self, database: Database, may_wait: bool) -> None:
+        """``may_wait``: only for chains that cannot have a transaction twice, or a late entry could replace a newer."""
+        self._database = database
+        self._may_wait = may_wait
+        self.backlog = Backlog({})
+        """Who writes the batch of ``stage`` sets this to its result afterwards."""
+
+    def listed(self) -> list[Hash32]:
+        """The blocks of the backlog, as the database lists them."""
+        raw = self._database.get(schema.mark("backlog")) or b""
+        return [Hash32(raw[at : at + 32]) for at in range(0, len(raw), 32)]
+
+    def restore(self, block: Block) -> None:
+        """Put a ``listed`` block into the backlog. Some of its entries will be written a second time."""
+        self.backlog = Backlog({**self.backlog.blocks, block.hash: _parts(block)})
+
+    def location(self, transaction_hash: bytes) -> Location | None:
+        """Where a canonical transaction is."""
+        backlog = self.backlog  # first, because a write may move the entry to the database meanwhile
+        raw = self._database.get(schema.transaction(transaction_hash))
+        if raw is None:
+            return backlog.find(transaction_hash)
+        return Hash32(raw[:32]), int.from_bytes(raw[32:], "big")
+
+    def stage(self, batch: Batch, added: Sequence[Block], removed: Sequence[Block] = ()) -> Backlog:
+        """Index the blocks that become canonical, instead of those that they replace. Returns the new backlog."""
+        before = self.backlog.blocks
+        waiting = dict(before)
+        for block in removed:
+            waiting.pop(block.hash, None)
+            for tx in block.transactions:
+                batch.delete(schema.transaction(tx.hash))
+        for block in added:
+            block_hash = block.hash
+            if self._may_wait and len(block.transactions) >= LARGE:
+                waiting[block_hash] = _parts(block)
+            else:
+                for index, tx in enumerate(block.transactions):
+                    batch.entries[schema.TRANSACTION + tx.hash] = block_hash + index.to_bytes(4, "big")
+            if waiting:
+                waiting = _without_part(batch, waiting, block.number % PARTS)
+        if waiting.keys() != before.keys():
+            batch.entries[schema.mark("backlog")] = b"".join(waiting) or None
+            version = schema.VERSION_WITH_BACKLOG if waiting else schema.SCHEMA_VERSION
+            batch.put(schema.mark("schema"), rlp.encode_int(version))
+        return Backlog(waiting)
+
+
+def _part_of(transaction_hash: bytes) -> int:
+    return transaction_hash[0] * PARTS >> 8
+
+
+def _parts(block: Block) -> dict[int, bytes]:
+    parts: dict[int, list[bytes]] = {}
+    for index, tx in enumerate(block.transactions):
+        tx_hash = tx.hash
+        parts.setdefault(_part_of(tx_hash), []).append(tx_hash + index.to_bytes(4, "big"))
+    return {part: b"".join(entries) for part, entries in parts.items()}
+
+
+def _without_part(
+    batch: Batch, waiting: Mapping[Hash32, Mapping[int, bytes]], part: int
+) -> dict[Hash32, Mapping[int, bytes]]:
+    """Stage one part of each block. Returns the rest."""
+    rest: dict[Hash32, Mapping[int, bytes]] = {}
+    for block_hash, parts in waiting.items():
+        others = dict(parts)
+        entries = others.pop(part, b"")
+        for at in range(0, len(entries), _ENTRY_BYTES):
+            key, index = entries[at : at + 32], entries[at + 32 : at + _ENTRY_BYTES]
+            batch.entries[schema.TRANSACTION + key] = block_hash + index
+        if others:
+            rest[block_hash] = others
+    return rest
