@@ -43,7 +43,7 @@ PENDING_BYTES_MAX: Final = 8 << 20
 PORTION: Final = 256
 """The number of pairs that ``iterate`` reads at once."""
 READERS_MAX: Final = 512
-ENTRIES_BETWEEN_LOOKS: Final = 512
+ENTRIES_BETWEEN_LOOKS: Final = 128
 """After so many entries or pages were read or written, the database looks whether too much of it is in memory."""
 
 _NO_SPACE: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.ENOMEM)
