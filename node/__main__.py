@@ -38,7 +38,7 @@ from evmesh.node.runtime.http_client import HttpClient
 from evmesh.node.runtime.platform import allocator
 from evmesh.node.runtime.runtime import Runtime, system_runtime
 from evmesh.node.storage.append_file import DiskFile
-from evmesh.node.storage.database import DatabaseError, DatabaseLocked
+from evmesh.node.storage.database import DatabaseLocked
 from evmesh.node.storage.lmdb_database import LmdbDatabase
 from evmesh.node.telemetry.logs import LEVELS, Log
 from evmesh.node.version import VERSION
@@ -230,9 +230,9 @@ def _carry_on(make: Callable[[], Service], runtime: Runtime, log: Log) -> int:
         return _refused(str(error), UNUSABLE)
     except DatabaseLocked as error:
         return _refused(str(error), BUSY)
-    except (DatabaseError, CorruptDatabase) as error:
+    except CorruptDatabase as error:
         return _refused(str(error), FAILED)
-    except OSError as error:
+    except OSError as error:  # errors of the database, too
         return _refused(str(error), BUSY if error.errno == errno.EADDRINUSE else FAILED)
 
 

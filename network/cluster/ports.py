@@ -50,7 +50,7 @@ def is_free(host: str, port: int) -> bool:
     with _socket(host) as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # as servers do: ignore old connections
         try:
-            probe.bind((host, port))  # without listening, which would take the port from a server that starts now
+            probe.bind((host, port))  # no listen(): that would block a server that is starting
         except OSError:
             return False
     return True
@@ -79,7 +79,7 @@ def pick_free(host: str, count: int, taken: Collection[int] = ()) -> list[int]:
     """Choose ``count`` free ports, none of ``taken``, and reserve them until their servers listen. Raises Busy."""
     first = _CHANCE.randrange(len(DYNAMIC_RANGE))
     chosen: dict[int, None] = {}
-    for usable in (_reserve, is_free):  # many starts within a minute may have reserved all
+    for usable in (_reserve, is_free):  # take reserved ports only if there are no others
         candidates = chain(DYNAMIC_RANGE[first:], DYNAMIC_RANGE[:first])
         found = (port for port in candidates if port not in taken and port not in chosen and usable(host, port))
         chosen.update(dict.fromkeys(islice(found, count - len(chosen))))
@@ -89,7 +89,7 @@ def pick_free(host: str, count: int, taken: Collection[int] = ()) -> list[int]:
 
 
 def _reserve(host: str, port: int) -> bool:
-    """Keep other calls of ``pick_free``, in any process, from a port for about a minute. False if it is not free.
+    """Make ``pick_free`` avoid a port for about a minute, in all processes. False if the port is not free.
 
     Leaves a closed connection on the port (TCP's TIME_WAIT). Then only a socket with SO_REUSEADDR can have the port:
     servers set that option, and the first ``bind`` here does not.
@@ -97,7 +97,7 @@ def _reserve(host: str, port: int) -> bool:
     with _socket(host) as listener, _socket(host) as client:
         try:
             listener.bind((host, port))
-            listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # Linux wants it of the old connection too
+            listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # Linux needs it on both sockets
             listener.listen(1)
         except OSError:
             return False

@@ -85,7 +85,7 @@ class Adoption:
         batch = Batch()
         for block in self._blocks:
             self._store.stage_canonical(batch, block)
-        self._store.transactions.stage(batch, self._blocks)
+        self._store.transactions.stage(batch, self._blocks)  # the node opens a new Chain, which reads the backlog
         for block_hash, seal in seals.items():
             self._store.stage_seal(batch, block_hash, seal)
         self._store.stage_state_from(batch, self._pivot.number)

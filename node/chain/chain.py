@@ -93,7 +93,7 @@ class Chain:
         self.schedule = genesis.schedule
         self.vm = vm
         # users of a development chain can set a nonce back, and send the same transaction again
-        self.store = ChainStore(database, backlog=not genesis.consensus.dev)
+        self.store = ChainStore(database, use_backlog=not genesis.consensus.dev)
         self._logs = LogSearch(self.store)
         self.feed = Feed()
         marks = _open(self.store, genesis, log)

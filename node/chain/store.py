@@ -29,7 +29,7 @@ NAMED_KEPT: Final = 4_096
 CACHED_TRANSACTIONS: Final = 4_096
 """Transactions in all cached blocks, and receipts in all cached lists of receipts (about 1 KB each)."""
 REMEMBERED_TRANSACTIONS_MAX: Final = CACHED_TRANSACTIONS // 2
-"""Two larger blocks would take up to 25 MB in the caches of each node, though clients mostly read from one."""
+"""Nodes cache a larger block only if a client reads it. Two such blocks can take 25 MB."""
 STATE_FROM: Final = "state-from"
 BLOCKS_FROM: Final = "blocks-from"
 
@@ -49,10 +49,10 @@ def _weight_of_receipts(receipts: tuple[Receipt, ...]) -> int:
 class ChainStore:
     """Reads the database and stages writes. Caches blocks and receipts by block hash, so that entries never change."""
 
-    def __init__(self, database: Database, backlog: bool = False) -> None:
-        """``backlog``: whether the transactions of large blocks are indexed little by little."""
+    def __init__(self, database: Database, use_backlog: bool = False) -> None:
+        """``use_backlog``: whether the transactions of large blocks are indexed little by little."""
         self.database = database
-        self.transactions = TransactionIndex(database, backlog)
+        self.transactions = TransactionIndex(database, use_backlog)
         self.on_nodes: Callable[[Iterable[bytes]], None] | None = None
         """Called with the hashes of trie nodes that are about to be written."""
         self._canonical: dict[int, Header] = {}

@@ -18,8 +18,9 @@ from evmesh.node.storage.database import Batch, Database
 from evmesh.node.types.blocks import Block
 
 LARGE: Final = 256
-"""The number of transactions from which a block's entries wait."""
+"""A block with at least so many transactions goes into the backlog."""
 PARTS: Final = 32
+"""The number of equal ranges into which the hashes are divided."""
 _ENTRY_BYTES: Final = 36
 
 Location = tuple[Hash32, int]
@@ -31,7 +32,7 @@ class Backlog:
     """Entries that the database may not have yet."""
 
     blocks: Mapping[Hash32, Mapping[int, bytes]]
-    """By block and part, one behind the other: a transaction's hash and its index (4 bytes)."""
+    """For each block and part, its entries joined together. An entry is a transaction's hash and index (4 bytes)."""
 
     def find(self, transaction_hash: bytes) -> Location | None:
         """Where a transaction is, if it is in the backlog."""
@@ -49,12 +50,12 @@ class Backlog:
 class TransactionIndex:
     """The index in the database, and its backlog. All threads can read."""
 
-    def __init__(self, database: Database, may_wait: bool) -> None:
-        """``may_wait``: only for chains that cannot have a transaction twice, or a late entry could replace a newer."""
+    def __init__(self, database: Database, use_backlog: bool) -> None:
+        """``use_backlog``: False if a transaction can be in two blocks, as a late write could hide the newer one."""
         self._database = database
-        self._may_wait = may_wait
+        self._use_backlog = use_backlog
         self.backlog = Backlog({})
-        """Who writes the batch of ``stage`` sets this to its result afterwards."""
+        """The caller of ``stage`` stores the result here, once it has written the batch."""
 
     def listed(self) -> list[Hash32]:
         """The blocks of the backlog, as the database lists them."""
@@ -62,8 +63,12 @@ class TransactionIndex:
         return [Hash32(raw[at : at + 32]) for at in range(0, len(raw), 32)]
 
     def restore(self, block: Block) -> None:
-        """Put a ``listed`` block into the backlog. Some of its entries will be written a second time."""
-        self.backlog = Backlog({**self.backlog.blocks, block.hash: _parts(block)})
+        """Put the parts of a ``listed`` block that the database lacks into the backlog."""
+        stored = self._database.get  # one batch writes a whole part, so its first entry stands for all
+        parts = {
+            part: entries for part, entries in _parts(block).items() if not stored(schema.transaction(entries[:32]))
+        }
+        self.backlog = Backlog({**self.backlog.blocks, block.hash: parts})
 
     def location(self, transaction_hash: bytes) -> Location | None:
         """Where a canonical transaction is."""
@@ -74,7 +79,7 @@ class TransactionIndex:
         return Hash32(raw[:32]), int.from_bytes(raw[32:], "big")
 
     def stage(self, batch: Batch, added: Sequence[Block], removed: Sequence[Block] = ()) -> Backlog:
-        """Index the blocks that become canonical, instead of those that they replace. Returns the new backlog."""
+        """Delete the entries of the removed blocks, and index the added ones. Returns the new backlog."""
         before = self.backlog.blocks
         waiting = dict(before)
         for block in removed:
@@ -83,13 +88,13 @@ class TransactionIndex:
                 batch.delete(schema.transaction(tx.hash))
         for block in added:
             block_hash = block.hash
-            if self._may_wait and len(block.transactions) >= LARGE:
+            if self._use_backlog and len(block.transactions) >= LARGE:
                 waiting[block_hash] = _parts(block)
             else:
                 for index, tx in enumerate(block.transactions):
                     batch.entries[schema.TRANSACTION + tx.hash] = block_hash + index.to_bytes(4, "big")
             if waiting:
-                waiting = _without_part(batch, waiting, block.number % PARTS)
+                waiting = _stage_part(batch, waiting, block.number % PARTS)
         if waiting.keys() != before.keys():
             batch.entries[schema.mark("backlog")] = b"".join(waiting) or None
             version = schema.VERSION_WITH_BACKLOG if waiting else schema.SCHEMA_VERSION
@@ -109,10 +114,10 @@ def _parts(block: Block) -> dict[int, bytes]:
     return {part: b"".join(entries) for part, entries in parts.items()}
 
 
-def _without_part(
+def _stage_part(
     batch: Batch, waiting: Mapping[Hash32, Mapping[int, bytes]], part: int
 ) -> dict[Hash32, Mapping[int, bytes]]:
-    """Stage one part of each block. Returns the rest."""
+    """Add one part of each waiting block to the batch. Returns the parts that still wait."""
     rest: dict[Hash32, Mapping[int, bytes]] = {}
     for block_hash, parts in waiting.items():
         others = dict(parts)

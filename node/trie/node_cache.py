@@ -56,7 +56,7 @@ class NodeCache:
         return encoded
 
     def places(self) -> tuple[dict[bytes, bytes], dict[bytes, bytes], NodeSource]:
-        """Where ``passing`` looks, in its order, for compiled code."""
+        """Both generations of the cache, and the source: compiled code looks there instead of calling ``passing``."""
         return self._nodes.recent, self._nodes.older, self._source
 
     @property

@@ -8,6 +8,7 @@ import pytest
 from evmesh.network.chain_file import export_blocks
 from evmesh.network.failures import BadInput
 from evmesh.node.chain import adoption as adoption_module
+from evmesh.node.chain import transaction_index
 from evmesh.node.chain.adoption import Adoption, BadBlock
 from evmesh.node.storage import schema
 from evmesh.node.storage.database import Batch, MemoryDatabase
@@ -45,7 +46,9 @@ def _keys(chain):
     return [key for key, _ in chain.store.database.iterate(b"")]
 
 
-def test_nothing_is_the_chains_before_the_last_write(grown):
+@pytest.mark.parametrize("large", [2, 3], ids=["large blocks", "small blocks"])
+def test_nothing_is_the_chains_before_the_last_write(grown, monkeypatch, large):
+    monkeypatch.setattr(transaction_index, "LARGE", large)
     chain, rows = grown
     database = MemoryDatabase()
     _, adoption = _begun(chain, database)

@@ -74,6 +74,14 @@ async def test_the_canonical_transactions_are_found_through_reorganisations_and_
     assert (written(database), layout(database)) == (expected, 1)
 
 
+async def test_restarts_do_not_keep_a_block_in_the_backlog():
+    database = MemoryDatabase()
+    block = await advance(make_chain(database), *transfers(100))
+    for _ in range(PARTS - 1):
+        await advance(make_chain(database))
+    assert (written(database), layout(database)) == (locations([block]), 1)
+
+
 async def test_a_write_that_fails_loses_no_entry(monkeypatch):
     def full(batch, durable):
         raise DatabaseFull("no room")

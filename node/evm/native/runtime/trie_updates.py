@@ -37,7 +37,7 @@ from evmesh.node.evm.native.runtime.trie_nodes import (
 
 DONE: Final = 0
 REFUSED: Final = 1
-"""Python has to make all changes: a node is missing, or its parent contains it."""
+"""Python has to make all changes: a node is missing, or is so short that its parent contains it."""
 FAILED: Final = 2
 """A function of Python has raised an error."""
 
