@@ -22,7 +22,9 @@ def recovered(monkeypatch):
 async def stored_block():
     """A database, and the hash of a block with two transactions in it."""
     database = MemoryDatabase()
-    return database, (await advance(make_chain(database), transfer(0, 0), transfer(1, 0))).hash
+    # a value that no other test sends: decoding returns equal transactions that are still in memory, with their senders
+    transfers = transfer(0, 0, value=7_654_321), transfer(1, 0, value=7_654_321)
+    return database, (await advance(make_chain(database), *transfers)).hash
 
 
 def senders_in(database, block_hash):
