@@ -63,14 +63,17 @@ class BoundedCache(Generic[K, V]):
     def put(self, key: K, value: V) -> None:
         """Add or replace a value."""
         young = self._young
-        weigh = self._weigh
-        if (len(young) if weigh is None else self._weight) >= self._half:
-            self._old = young
-            self._young = young = {}
-            self._weight = 0
+        if self._weigh is None:
+            if len(young) >= self._half:
+                self._old = young
+                self._young = young = {}
+        else:
+            weight = self._weigh(value)
+            if young and self._weight + weight > self._half:
+                self._old, self._weight = young, 0
+                self._young = young = {}
+            self._weight += weight
         young[key] = value
-        if weigh is not None:
-            self._weight += weigh(value)
 
     def make_room(self) -> None:
         """Drop now what the next ``put`` would, so that it is not in memory while a large value is made."""

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
-ENTRIES_MAX: Final = 100_000
+ENTRIES_MAX: Final = 25_000
 """For all roots together, each of which also counts as one. With more, everything is forgotten."""
-ENTRIES_AT_ROOT_MAX: Final = 20_000
+ENTRIES_AT_ROOT_MAX: Final = 10_000
 ENTRIES_MOVED_MAX: Final = 1_024
 """Copying more to the next root takes longer than looking up the few that the next block needs."""
 

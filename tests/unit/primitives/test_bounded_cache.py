@@ -19,14 +19,14 @@ def test_bounded_by_weight():
     cache = BoundedCache(100, len)
     for number in range(1_000):
         cache.put(number, b" " * (number % 20))
-        assert sum(len(value) for value in {**cache._old, **cache._young}.values()) <= 100 + 2 * 20
+        assert sum(len(value) for value in {**cache._old, **cache._young}.values()) <= 100
     assert cache.get(999) is not None
     cache.put("heavy", b" " * 10_000)
     assert cache.get("heavy") is not None
     for number in range(60):
         cache.put(number, b" " * 20)
     assert cache.get("heavy") is None
-    assert sum(len(value) for value in {**cache._old, **cache._young}.values()) <= 140
+    assert sum(len(value) for value in {**cache._old, **cache._young}.values()) <= 100
 
 
 def test_a_look_does_not_keep_an_entry():
