@@ -19,10 +19,11 @@ from evmesh.node.config import ConfigError, NodeConfig
 from evmesh.node.consensus.assembly import bft_codec, bft_driver, instant_driver, pos_driver
 from evmesh.node.consensus.bft.messages import ChainDomain
 from evmesh.node.consensus.doors import ChainDoor
-from evmesh.node.consensus.driver import ConsensusDriver, ProposerSettings
+from evmesh.node.consensus.driver import ConsensusDriver
 from evmesh.node.consensus.engine import Engine
 from evmesh.node.consensus.journal import mark_new_keys
 from evmesh.node.consensus.pos.rules import PosRules
+from evmesh.node.consensus.proposer_settings import ProposerSettings
 from evmesh.node.consensus.validator_contract import VALIDATOR_CONTRACT, genesis_problem
 from evmesh.node.consensus.validators import Validator, ValidatorSet
 from evmesh.node.crypto.secp256k1 import address_of_private_key
@@ -141,6 +142,7 @@ class Node:
             mark_new_keys(database)
         self.driver = self._build_consensus(genesis, keys)
         self.driver.engine = wrap_engine(self.driver.engine)
+        self._transactions.block_due_ms = lambda: self.driver.block_due_ms
         alone = genesis.consensus.facts.alone
         self._compact = None if alone else CompactBlocks(self.decided, self.pool, self.switch, self.driver, runtime)
         self.chain.feed.subscribe(self._on_head, NewHead)

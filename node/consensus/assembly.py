@@ -10,7 +10,7 @@ from evmesh.node.consensus.bft.core import BftEngine
 from evmesh.node.consensus.bft.messages import ChainDomain, decode
 from evmesh.node.consensus.bft.settings import BftSettings, Timeouts
 from evmesh.node.consensus.doors import ChainDoor
-from evmesh.node.consensus.driver import ConsensusDriver, ProposerSettings
+from evmesh.node.consensus.driver import ConsensusDriver
 from evmesh.node.consensus.evidence_store import EvidenceStore
 from evmesh.node.consensus.instant import InstantEngine, SoloCodec
 from evmesh.node.consensus.journal import Journal
@@ -19,6 +19,7 @@ from evmesh.node.consensus.pos.core import PosEngine
 from evmesh.node.consensus.pos.messages import decode as decode_pos
 from evmesh.node.consensus.pos.protection import SlashingProtection
 from evmesh.node.consensus.pos.rules import PosRules
+from evmesh.node.consensus.proposer_settings import ProposerSettings
 from evmesh.node.consensus.signer import ProtectedSigner, Secp256k1Key, Signer
 from evmesh.node.consensus.validator_contract import ValidatorReader
 from evmesh.node.consensus.validators import ValidatorSet

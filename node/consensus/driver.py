@@ -21,6 +21,7 @@ from typing import Final, Protocol
 from evmesh.node.chain.payloads import UnknownParent
 from evmesh.node.consensus.doors import ChainDoor
 from evmesh.node.consensus.engine import (
+    BLOCK_TIMERS,
     BuildPayload,
     CancelTimer,
     Codec,
@@ -32,6 +33,7 @@ from evmesh.node.consensus.engine import (
     ExecutePayload,
     Forkchoice,
     Input,
+    LookAtPool,
     MalformedMessage,
     MessageReceived,
     Moment,
@@ -41,6 +43,7 @@ from evmesh.node.consensus.engine import (
     PeerDown,
     PeerUp,
     Penalise,
+    PoolHasSettled,
     PoolHasWork,
     Publish,
     RecordEvidence,
@@ -59,17 +62,15 @@ from evmesh.node.consensus.engine import (
 from evmesh.node.consensus.evidence_store import EvidenceStore
 from evmesh.node.consensus.journal import Journal
 from evmesh.node.consensus.proposal_fields import decode_whole
+from evmesh.node.consensus.proposer_settings import ProposerSettings
 from evmesh.node.consensus.refusals import Refusals
 from evmesh.node.consensus.signer import RefusedToSign
 from evmesh.node.consensus.validator_contract import InvalidValidatorState, ValidatorReader
 from evmesh.node.consensus.validators import ValidatorSet
-from evmesh.node.execution.builder import PayloadAttributes
 from evmesh.node.p2p import scoring
 from evmesh.node.p2p.identity import NodeId
 from evmesh.node.p2p.switch import Switch
 from evmesh.node.p2p.verdict import ACCEPT, IGNORE, REJECT, Verdict
-from evmesh.node.primitives.frozen import frozen
-from evmesh.node.primitives.scalars import ZERO_ADDRESS, Address
 from evmesh.node.runtime.runtime import Runtime
 from evmesh.node.runtime.task_scope import TaskScope
 from evmesh.node.runtime.wakeup import Wakeup
@@ -109,15 +110,6 @@ class MessageSigner(Protocol):
         ...
 
 
-@frozen
-class ProposerSettings:
-    """The header fields that this node chooses for its blocks."""
-
-    fee_recipient: Address = ZERO_ADDRESS
-    extra_data: bytes = b"evmesh"
-    gas_limit: int = 36_000_000
-
-
 class ConsensusDriver:
     """Runs an engine. ``signer`` and ``journal`` are None for a node without validator keys."""
 
@@ -145,6 +137,8 @@ class ConsensusDriver:
         """Sends a message with a block in a shorter form, to one peer or to all. Returns the peers that get it so."""
         self.syncing: Callable[[], dict[str, int] | None] = lambda: None
         """The progress of the sync ("from", "to" block numbers) for ``inspect``, or None."""
+        self.block_due_ms = 0
+        """When the next block is due, on the monotonic clock. In the past if the engine has not said so yet."""
         self._codec = codec
         self._chain = chain
         self._pool = pool
@@ -164,6 +158,7 @@ class ConsensusDriver:
         self._jobs: deque[Callable[[], Awaitable[Input]]] = deque()
         self._job_waits = Wakeup()
         self._work_reported = self._work_is_new = False  # new: since the last decision
+        self._pool_revision = -1  # at the last LookAtPool
         self._seconds_ahead = 0
         """By how much users have moved the clock of a development chain forward."""
         self._refusals = Refusals()
@@ -346,6 +341,10 @@ class ConsensusDriver:
                 self._later(lambda: self._execute(effect))
             case BuildPayload():
                 self._later(lambda: self._build(effect))
+            case LookAtPool(transactions_min):
+                before, self._pool_revision = self._pool_revision, self._pool.revision
+                if before == self._pool_revision and self._pool.status()[0] >= transactions_min:
+                    self._put(PoolHasSettled(self._now()))
             case Decide():
                 await self._decide(effect)
             case StoreBlock(block, seal):
@@ -410,6 +409,8 @@ class ConsensusDriver:
         earlier = self._timers.pop(key, None)
         if earlier is not None:
             earlier.cancel()
+        if key.kind in BLOCK_TIMERS:
+            self.block_due_ms = self._runtime.clock.monotonic_ms() + after_ms
         self._timers[key] = asyncio.get_running_loop().call_later(after_ms / 1000, self._fire, key)
 
     def _fire(self, key: TimerKey) -> None:
@@ -439,16 +440,7 @@ class ConsensusDriver:
         if parent is None or parent.number < self._chain.finalized.number:
             # engines with branches may build on any block that is not below the finalized one
             return PayloadBuilt(self._now(), effect.request, None, "the head has changed")
-        attributes = PayloadAttributes(
-            timestamp=effect.timestamp,
-            prev_randao=effect.prev_randao,
-            coinbase=self._proposer.fee_recipient,
-            parent_beacon_block_root=effect.parent_beacon_block_root,
-            extra_data=self._proposer.extra_data,
-            gas_limit_target=self._proposer.gas_limit,
-            slot_number=effect.slot_number,
-            operations=effect.operations,
-        )
+        attributes = self._proposer.attributes(effect)
         deadline_ms = self._runtime.clock.monotonic_ms() + effect.budget_ms
         candidates = list(self._candidates(parent, effect.timestamp))
         try:

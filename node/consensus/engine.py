@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import field
-from typing import Protocol, TypeAlias
+from typing import Final, Protocol, TypeAlias
 
 from evmesh.node.consensus.validators import ValidatorSet
 from evmesh.node.primitives.frozen import frozen
@@ -34,6 +34,10 @@ class TimerKey:
     kind: str
     height: int = 0
     round: int = 0
+
+
+BLOCK_TIMERS: Final = ("start", "slot")
+"""The kinds of timers that end when the next block is due."""
 
 
 class ConsensusMessage(Protocol):
@@ -185,8 +189,23 @@ class PoolHasWork:
     at: Moment
 
 
+@frozen
+class PoolHasSettled:
+    """The answer to LookAtPool, if enough transactions wait and the pool has not changed since the last look."""
+
+    at: Moment
+
+
 Input: TypeAlias = (
-    Started | TimerFired | MessageReceived | PayloadBuilt | PayloadStatus | PeerUp | PeerDown | PoolHasWork
+    Started
+    | TimerFired
+    | MessageReceived
+    | PayloadBuilt
+    | PayloadStatus
+    | PeerUp
+    | PeerDown
+    | PoolHasWork
+    | PoolHasSettled
 )
 
 
@@ -272,6 +291,13 @@ class BuildPayload:
 
 
 @frozen
+class LookAtPool:
+    """Send PoolHasSettled if at least so many transactions are executable, and none has come since the last look."""
+
+    transactions_min: int
+
+
+@frozen
 class ExecutePayload:
     """Execute a block and compare the result with its header. The result is PayloadStatus."""
 
@@ -344,6 +370,7 @@ Effect: TypeAlias = (
     | SendTo
     | SendDecided
     | BuildPayload
+    | LookAtPool
     | ExecutePayload
     | Decide
     | StoreBlock

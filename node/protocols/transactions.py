@@ -1,6 +1,6 @@
 """Exchanges transactions between the pools of all nodes.
 
-    from a client  ──25 ms──▶ sent in batches to all peers, at most every 100 ms
+    from a client  ──25 ms──▶ sent in batches to all peers, at most every 100 ms unless a block is about to be built
     from a peer    ──25 ms──▶ hash announced to peers that the sender does not reach
                    ──1 s────▶ hash announced to the others, in case a message was lost
     new peer       ─────────▶ all hashes of the pool announced to it
@@ -53,7 +53,10 @@ BLOBS: Final = "tx/blobs"
 WINDOW_MS: Final = 25
 """How long transactions are collected for a batch."""
 BETWEEN_MS: Final = 100
-"""The least time between two batches that are not full. So a node under load sends few messages."""
+"""The least time between two batches that are not full. So a node under load sends few messages.
+
+It does not hold for the last BETWEEN_MS before a block is due, so that the proposer has the newest transactions.
+"""
 BATCH_BYTES: Final = 60 * 1024
 """Below the 64 KiB of a p2p frame, which needs some bytes itself."""
 BATCH_BYTES_MAX: Final = 256 * 1024
@@ -118,6 +121,8 @@ class TransactionExchange:
         self._window_ms, self._late_ms = (0, 100) if on_demand else (WINDOW_MS, LATE_MS)
         self._between_ms = 2 if on_demand else BETWEEN_MS
         self._repeat_ms, self._seen_kept_ms = (500, 0) if on_demand else (REPEAT_MS, SEEN_MS)
+        self.block_due_ms: Callable[[], int] = lambda: 0
+        """When the next block is due, on the monotonic clock."""
         self._pool = pool
         self._switch = switch
         self._runtime = runtime
@@ -200,7 +205,10 @@ class TransactionExchange:
         next_ms = 0
         while True:
             await self._work.wait()
-            pause_ms = max(self._window_ms, next_ms - clock.monotonic_ms())
+            now_ms, due_ms = clock.monotonic_ms(), self.block_due_ms()
+            if now_ms < due_ms:
+                next_ms = min(next_ms, due_ms - self._between_ms)
+            pause_ms = max(self._window_ms, next_ms - now_ms)
             if pause_ms:
                 try:
                     async with asyncio.timeout(pause_ms / 1000):

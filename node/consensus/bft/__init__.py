@@ -2,6 +2,7 @@
 
 core           the engine: one height after the other, sync with peers, restart
 round_machine  the rules of one height
+head_start     large blocks are proposed and executed before their height starts
 messages       proposals, votes, certificates, evidence and their encoding
 vote_keeper    counts votes; evidence: which two messages prove a fault
 signatures     checks who signed

@@ -15,12 +15,14 @@ from typing import Final
 
 from evmesh.node.consensus.bft.evidence import conviction
 from evmesh.node.consensus.bft.messages import EVIDENCE_PER_BLOCK_MAX, Decided, Evidence, Polka, Proposal
-from evmesh.node.consensus.engine import MalformedMessage
+from evmesh.node.consensus.engine import BuildPayload, MalformedMessage
+from evmesh.node.consensus.proposal_fields import next_timestamp, prev_randao
 from evmesh.node.consensus.validator_contract import CONVICTED, VALIDATOR_CONTRACT, weight_slot
 from evmesh.node.consensus.validators import ValidatorSet
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.scalars import Address, Hash32
+from evmesh.node.types.blocks import Header
 from evmesh.node.types.operations import Operation, SetStorage
 
 EVIDENCE_AGE_MAX: Final = 10_000
@@ -84,3 +86,19 @@ def choose_evidence(pending: Iterable[Evidence], height: int, validators: Valida
 def operations(evidence: Sequence[Evidence]) -> tuple[Operation, ...]:
     """The state changes that slash the convicted validators."""
     return tuple(SetStorage(VALIDATOR_CONTRACT, weight_slot(pair.first.validator), CONVICTED) for pair in evidence)
+
+
+def build_request(
+    request: int, parent: Header, wall_ms: int, evidence: Sequence[Evidence], budget_ms: int
+) -> BuildPayload:
+    """The effect that builds a child of ``parent`` with this evidence, for the time ``wall_ms``."""
+    return BuildPayload(
+        request,
+        parent.hash,
+        parent.number + 1,
+        next_timestamp(parent, wall_ms),
+        prev_randao(parent.hash),
+        beacon_root(parent.hash, evidence),
+        budget_ms,
+        operations(evidence),
+    )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 from evmesh.node.consensus.bft.body import check_commitment
 from evmesh.node.consensus.bft.claims import decode_claim
@@ -12,13 +12,21 @@ from evmesh.node.consensus.bft.messages import (
     Message,
     Polka,
     Proposal,
+    Statement,
     Status,
     decode,
 )
 from evmesh.node.consensus.bft.seals import decode_seal, seal_of
 from evmesh.node.consensus.bft.signatures import SignatureChecker
 from evmesh.node.consensus.bft.vote_keeper import certificate_has_quorum
-from evmesh.node.consensus.engine import ConsensusMessage, Domain, InvalidSeal, UnknownSigners
+from evmesh.node.consensus.engine import (
+    ConsensusMessage,
+    Domain,
+    InvalidSeal,
+    LogRecord,
+    MalformedMessage,
+    UnknownSigners,
+)
 from evmesh.node.consensus.signatures import BadSignature
 from evmesh.node.consensus.validators import ValidatorSet
 from evmesh.node.types.blocks import Block, Header
@@ -72,3 +80,17 @@ class BftCodec:
         except BadSignature as error:
             raise InvalidSeal(str(error)) from error
         return decided
+
+
+def signed_at(height: int, records: Iterable[LogRecord]) -> list[tuple[Statement | Proposal, Polka | None]]:
+    """The messages of one height from the log. Raises MalformedMessage."""
+    found: list[tuple[Statement | Proposal, Polka | None]] = []
+    for record in records:
+        if record.height != height:
+            continue
+        message = decode(record.message)
+        proof = decode(record.proof) if record.proof else None
+        if not isinstance(message, Statement | Proposal) or not isinstance(proof, Polka | None):
+            raise MalformedMessage("a record holds another message than it says")
+        found.append((message, proof))
+    return found

@@ -6,9 +6,10 @@ with decided blocks, and restarting from the consensus log.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import Final
 
+from evmesh.node.consensus.bft import head_start
+from evmesh.node.consensus.bft.codec import signed_at
 from evmesh.node.consensus.bft.early import PEERS_MAX, EarlyMessages
 from evmesh.node.consensus.bft.evidence import conviction
 from evmesh.node.consensus.bft.evidence_pool import EvidencePool
@@ -16,7 +17,7 @@ from evmesh.node.consensus.bft.inspection import inspect_evidence, inspect_machi
 from evmesh.node.consensus.bft.messages import Decided, Evidence, Polka, Proposal, Statement, Status, decode
 from evmesh.node.consensus.bft.round_machine import RoundMachine, Step
 from evmesh.node.consensus.bft.seals import encode_seal
-from evmesh.node.consensus.bft.settings import BftSettings, Timeouts
+from evmesh.node.consensus.bft.settings import BftSettings
 from evmesh.node.consensus.bft.standing import HeightSurvey, Inquiry, Standing
 from evmesh.node.consensus.bft.triage import DECIDED_AHEAD_MAX, HEIGHTS_AHEAD_MAX, ROUNDS_AHEAD_MAX, triage_message
 from evmesh.node.consensus.bft.vote_keeper import VoteKeeper, certificate_has_quorum
@@ -28,7 +29,7 @@ from evmesh.node.consensus.engine import (
     Effect,
     ExecutePayload,
     Input,
-    LogRecord,
+    LookAtPool,
     MalformedMessage,
     MessageReceived,
     Moment,
@@ -37,6 +38,7 @@ from evmesh.node.consensus.engine import (
     PayloadStatus,
     PeerDown,
     PeerUp,
+    PoolHasSettled,
     PoolHasWork,
     Publish,
     RecordEvidence,
@@ -57,8 +59,6 @@ from evmesh.node.types.blocks import Header
 PAST_HEIGHTS_MAX: Final = 8
 EVIDENCE_SENT_MAX: Final = 16
 """Pieces of evidence that are sent to a new peer."""
-SLOW_SHARE_MAX: Final = 4
-"""Slow execution lengthens the propose timer by at most this many times its base."""
 
 _STATUS_TIMER: Final = TimerKey("status")
 
@@ -153,6 +153,10 @@ class BftEngine:
             self.machine.on_built(event.request, event.block, event.problem)
         elif isinstance(event, PoolHasWork) and self.settings.on_demand:
             self._start_height()
+        elif isinstance(event, PoolHasWork):
+            self._plan_look(first=True)
+        elif isinstance(event, PoolHasSettled) and self._until_start_ms() <= head_start.LEAD_MS:
+            self.machine.propose_early(self._until_start_ms())
         elif isinstance(event, PeerUp):
             self._emit(SendTo(event.peer, self.machine.status()))
             self._send_inquiry(event.peer)
@@ -200,7 +204,7 @@ class BftEngine:
         for stored in event.evidence:
             self._restore_evidence(stored)
         try:
-            machine.restore(_signed_at(machine.height, event.records))
+            machine.restore(signed_at(machine.height, event.records))
         except MalformedMessage as error:
             self._watch_only = f"consensus log: {error}"
             self._me = machine.me = None
@@ -221,7 +225,7 @@ class BftEngine:
             head,
             self.validators,
             self._allowed_voter(head.number + 1),
-            self._with_execution_time(self.settings.timeouts),
+            self.settings.timeouts.lengthened(self._execution_ms),
             self.settings.timeouts.build_ms(self._execution_ms, alone=len(self.validators) == 1),
             self._emit,
             pending,
@@ -231,17 +235,20 @@ class BftEngine:
         self._machine = machine
         return machine
 
-    def _with_execution_time(self, timeouts: Timeouts) -> Timeouts:
-        """Lengthen the propose timer on a slow machine: building and executing a block must fit into it."""
-        propose_ms = timeouts.propose_ms + min(2 * self._execution_ms, SLOW_SHARE_MAX * timeouts.propose_ms)
-        return Timeouts(propose_ms, timeouts.prevote_ms, timeouts.precommit_ms, timeouts.delta_ms, timeouts.execute_ms)
-
     # --- heights ---------------------------------------------------------------------------------
 
     def _schedule_start(self, at_ms: int) -> None:
         self._start_ms = at_ms
         key = TimerKey("start", self.height)
         self._emit(SetTimer(key, max(0, at_ms - self._at.monotonic_ms)))
+
+    def _until_start_ms(self) -> int:
+        return self._start_ms - self._at.monotonic_ms
+
+    def _plan_look(self, first: bool) -> None:
+        after_ms = head_start.next_look_ms(self._until_start_ms(), first)
+        if after_ms is not None and self.machine.may_propose_early:
+            self._emit(SetTimer(TimerKey("look"), after_ms))
 
     def _start_height(self) -> None:
         machine = self.machine
@@ -259,6 +266,10 @@ class BftEngine:
             if machine.decision is not None:
                 self._decide(machine.decision)
             elif not machine.started and machine.wants_to_start() and not self._awaits_standings():
+                early = head_start.early_block(machine.candidates, machine.votes, self._until_start_ms())
+                if early is not None:
+                    machine.candidates.verdict(early)  # requests its execution
+                    return
                 self._start_height()
             else:
                 return
@@ -415,6 +426,9 @@ class BftEngine:
             self._emit(SendTo(None, self.machine.status()))
             self._send_inquiry(None)
             self._emit(SetTimer(_STATUS_TIMER, self._gossip_delay()))
+        elif key.kind == "look":
+            self._emit(LookAtPool(head_start.TRANSACTIONS_MIN))
+            self._plan_look(first=False)
         elif key.height != self.height:
             return
         elif key.kind == "start":
@@ -478,17 +492,3 @@ class BftEngine:
                 self._out.append(Publish(effect.evidence))
             return
         self._out.append(effect)
-
-
-def _signed_at(height: int, records: Iterable[LogRecord]) -> list[tuple[Statement | Proposal, Polka | None]]:
-    """The messages of one height from the log. Raises MalformedMessage."""
-    found: list[tuple[Statement | Proposal, Polka | None]] = []
-    for record in records:
-        if record.height != height:
-            continue
-        message = decode(record.message)
-        proof = decode(record.proof) if record.proof else None
-        if not isinstance(message, Statement | Proposal) or not isinstance(proof, Polka | None):
-            raise MalformedMessage("a record holds another message than it says")
-        found.append((message, proof))
-    return found

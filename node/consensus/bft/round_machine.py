@@ -10,9 +10,10 @@ from collections.abc import Callable, Iterable, Mapping
 from enum import IntEnum
 from typing import Final
 
-from evmesh.node.consensus.bft.body import beacon_root, choose_evidence, operations
+from evmesh.node.consensus.bft.body import build_request, choose_evidence
 from evmesh.node.consensus.bft.candidates import Candidates
 from evmesh.node.consensus.bft.evidence import conviction
+from evmesh.node.consensus.bft.head_start import is_large
 from evmesh.node.consensus.bft.messages import (
     NIL,
     NONE,
@@ -28,7 +29,6 @@ from evmesh.node.consensus.bft.messages import (
 from evmesh.node.consensus.bft.settings import Timeouts
 from evmesh.node.consensus.bft.vote_keeper import VoteKeeper, certificate_has_quorum
 from evmesh.node.consensus.engine import (
-    BuildPayload,
     CancelTimer,
     Effect,
     Moment,
@@ -40,7 +40,6 @@ from evmesh.node.consensus.engine import (
     SignAndPublish,
     TimerKey,
 )
-from evmesh.node.consensus.proposal_fields import next_timestamp, prev_randao
 from evmesh.node.consensus.validators import ValidatorSet
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.types.blocks import Block, Header
@@ -124,6 +123,16 @@ class RoundMachine:
         self._start_round(self.round)
         self.evaluate()
 
+    @property
+    def may_propose_early(self) -> bool:
+        """Whether this node is the proposer of round 0, and has not begun its work."""
+        return not (self.started or self.signed) and self._has_to_propose()
+
+    def propose_early(self, until_start_ms: int) -> None:
+        """Build and propose the block of round 0 already, if it is this node's turn (head_start.py)."""
+        if self.may_propose_early:
+            self._build(self.at.wall_ms + until_start_ms)
+
     def on_proposal(self, proposal: Proposal) -> None:
         """A proposal of this height with valid signatures."""
         new, evidence = self.candidates.add(proposal)
@@ -194,9 +203,10 @@ class RoundMachine:
         if self.step is not Step.PROPOSE:
             self.emit(Note("built too late", {"height": self.height, "round": self.round}, "warning"))
             return
-        self.candidates.hold(block, self._body, valid=True)
-        self._propose(block)
-        self.evaluate()
+        if self.started or is_large(block):
+            self.candidates.hold(block, self._body, valid=True)
+            self._propose(block)
+            self.evaluate()
 
     def on_timer(self, kind: str, round_number: int) -> None:
         """R8. Timers of other rounds are ignored."""
@@ -240,9 +250,10 @@ class RoundMachine:
     def _start_round(self, round_number: int) -> None:
         """R0."""
         self.cancel_timers()
+        if round_number != self.round:  # else the request of ``propose_early`` is still good
+            self._build_request = 0
         self.started = True
         self.round = round_number
-        self._build_request = 0
         self.step = Step.PROPOSE
         if (round_number, Kind.PRECOMMIT) in self.signed:
             self.step = Step.PRECOMMIT
@@ -251,12 +262,11 @@ class RoundMachine:
         if self.step is Step.PROPOSE:
             self._set_timer("propose")
         self._resend(round_number)
-        mine = self.me is not None and self.validators.proposer(self.height, round_number) == self.me
-        if mine and self.step is Step.PROPOSE and (round_number, Kind.PROPOSAL) not in self.signed:
+        if self._has_to_propose():
             if self.valid_block is not None:
                 self._propose(self.valid_block)
             else:
-                self._build()
+                self._build(self.at.wall_ms)
 
     def _resend(self, round_number: int) -> None:
         # count the votes from before a restart, too: if all validators restart, there may be no quorum otherwise
@@ -267,24 +277,18 @@ class RoundMachine:
             else:
                 self._count((message,))
 
-    def _build(self) -> None:
-        parent_hash = self.parent.hash
+    def _has_to_propose(self) -> bool:
+        slot = (self.round, Kind.PROPOSAL)
+        if self.me is None or self.step is not Step.PROPOSE or self._build_request or slot in self.signed:
+            return False
+        return slot not in self._asked and self.validators.proposer(self.height, self.round) == self.me
+
+    def _build(self, wall_ms: int) -> None:
         self._build_request = self.height * 2**32 + self.round + 1
         self._body = ()
         if self._pending is not None and self.parent.parent_beacon_block_root is not None:
             self._body = choose_evidence(self._pending(), self.height, self.validators)
-        self.emit(
-            BuildPayload(
-                self._build_request,
-                parent_hash,
-                self.height,
-                next_timestamp(self.parent, self.at.wall_ms),
-                prev_randao(parent_hash),
-                beacon_root(parent_hash, self._body),
-                self.build_budget_ms,
-                operations(self._body),
-            )
-        )
+        self.emit(build_request(self._build_request, self.parent, wall_ms, self._body, self.build_budget_ms))
 
     def _propose(self, fresh: Block) -> None:
         """Propose the valid block if there is one by now, else the new block."""

@@ -9,6 +9,8 @@ from evmesh.node.primitives.frozen import frozen
 
 BUILD_MS_MAX: Final = 333
 """The longest time that a proposer executes transactions."""
+SLOW_SHARE_MAX: Final = 4
+"""Slow execution lengthens the propose timer by at most this many times its base."""
 
 
 @frozen
@@ -34,6 +36,11 @@ class Timeouts:
         """The timeout of ``kind`` ("propose", "prevote", "precommit") in a round."""
         base = {"propose": self.propose_ms, "prevote": self.prevote_ms, "precommit": self.precommit_ms}[kind]
         return base + round_number * self.delta_ms
+
+    def lengthened(self, execution_ms: int) -> Timeouts:
+        """With a longer propose timer on a slow machine: building and executing a block must fit into it."""
+        more_ms = min(2 * execution_ms, SLOW_SHARE_MAX * self.propose_ms)
+        return Timeouts(self.propose_ms + more_ms, self.prevote_ms, self.precommit_ms, self.delta_ms, self.execute_ms)
 
     def build_ms(self, execution_ms: int, alone: bool) -> int:
         """How long a proposer executes transactions: longer after full blocks, and if no other validator waits.

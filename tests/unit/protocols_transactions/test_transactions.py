@@ -12,6 +12,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from evmesh.network.load.constant_blobs import constant_sidecar, hashes_of
+from evmesh.network.simulator.blueprint import make_blueprint
+from evmesh.network.simulator.simulation import Simulation
+from evmesh.network.simulator.traffic import FEES
+from evmesh.network.wallet import build
+from evmesh.node.chain.feed import NewHead
 from evmesh.node.p2p.identity import NodeId
 from evmesh.node.p2p.verdict import VerdictKind
 from evmesh.node.protocols import transactions
@@ -163,6 +168,22 @@ def test_a_steady_flow_travels_in_few_batches(pools: Pools) -> None:
         pools.world.wait(10)
     pools.world.until(lambda: pools.all_have(*txs), 200)
     assert 10 <= len(pools.batches("b")) <= 15, "not one every 25 ms"
+
+
+@pytest.mark.parametrize("engine", ["bft", "pos"])
+def test_a_block_has_all_but_the_newest_of_a_steady_flow(engine: str) -> None:
+    with Simulation(2, blueprint=make_blueprint(2, engine=engine, block_time_ms=1030)) as network:
+        network.start()
+        assert network.run_until_height(3)
+        sender, receiver = network.blueprint.accounts[:2]
+        pool, left = network.nodes["n0"].pool, []
+        network.nodes["n0"].chain.feed.subscribe(lambda news: left.append(len(pool)), NewHead)
+        for nonce in range(800):
+            tx = build(sender, network.blueprint.genesis.chain_id, nonce, FEES, 21_000, receiver.address, 1)
+            network.submit("n0", tx)
+            network.run_for(11)
+        assert len(left) >= 8
+        assert max(left) <= 7, "those of one window, of the way to the proposer and of the decision"
 
 
 def test_transactions_travel_along_a_line(pools: Pools) -> None:
