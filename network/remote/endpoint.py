@@ -8,8 +8,6 @@ import random
 from collections.abc import Sequence
 from typing import Any, Final
 
-import aiohttp
-
 from evmesh.network.fork_source import Source, place_of, without_secrets
 from evmesh.node.primitives.json_rpc import METHOD_NOT_FOUND
 
@@ -56,7 +54,7 @@ class Endpoint:
         self._free_at = 0.0
         self._failed_at = -GONE_SECONDS
         """The time of the last call that failed after all retries."""
-        self._session: aiohttp.ClientSession | None = None
+        self._session: Any = None
         self.checked = False
         """Whether this URL has the pinned block."""
 
@@ -109,6 +107,8 @@ class Endpoint:
             await asyncio.sleep(begins - now)
 
     async def _once(self, calls: Sequence[Call]) -> list[Any] | None:
+        import aiohttp  # not at the top: it takes 0.2 s, and the simulator seldom needs it
+
         if self._session is None:
             # proxies from the environment are only for other machines
             is_near = any(name in self.place for name in ("//127.", "//localhost", "//[::1]"))
@@ -145,7 +145,7 @@ class Endpoint:
         by_id = {entry.get("id"): entry for entry in answer if isinstance(entry, dict)}
         return [self._result(method, by_id.get(index)) for index, (method, _) in enumerate(calls)]
 
-    async def _body(self, response: aiohttp.ClientResponse, method: str) -> bytes:
+    async def _body(self, response: Any, method: str) -> bytes:
         body = bytearray()
         async for portion in response.content.iter_any():
             body += portion

@@ -65,6 +65,7 @@ LAZY_IMPORTS: dict[tuple[str, str], str] = {
     ("node.telemetry.metrics", "prometheus_client"): "metrics cost nothing until they are scraped",
     ("network.__main__", "network.cli"): "Ctrl-C while it loads must not end in a traceback",
     ("network.cli.output", "rich"): "a command that prints JSON need not pay for tables",
+    ("network.remote.endpoint", "aiohttp"): "it takes long to load, and few simulations start from another chain",
     ("network.start", "network.lab"): "processes and simulator are two big rooms, and a program uses one of them",
     ("network.start", "asyncio"): "a test without async need not pay for it",
     ("node.datadir", "node.rpc.engine_port"): "only a consensus client needs the Engine API",

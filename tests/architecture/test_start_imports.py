@@ -21,8 +21,9 @@ ONLY_FOR_NODES = ("asyncio", "lmdb", "evmesh.node.chain.genesis", "evmesh.node.c
         (("evmesh.network.page.process",), SLOW),
         (("evmesh.network.cli.program", "evmesh.network.cli.start"), SLOW + ONLY_FOR_NODES),
         (("evmesh.network.start", "evmesh.network.lab.processes"), SLOW + ONLY_FOR_NODES),
+        (("evmesh.network.simulator.runs",), SLOW),
     ],
-    ids=("fork server", "page", "up", "fixture"),
+    ids=("fork server", "page", "up", "fixture", "simulator"),
 )
 def test_a_start_does_not_load(modules: tuple[str, ...], unwanted: tuple[str, ...]) -> None:
     program = f"import sys, {', '.join(modules)}; print([name for name in {unwanted} if name in sys.modules])"

@@ -241,12 +241,14 @@ class ForkChoice:
     def head(self) -> bytes:
         """The head by LMD-GHOST: from the justified block on, always the viable child with the greatest weight."""
         viable = self._viable_roots()
-        weights = self.subtree_weights()
         children: dict[bytes, list[bytes]] = {}
         for node in self.nodes.values():
             if node.root in viable:
                 children.setdefault(node.parent, []).append(node.root)
         head = self._start()
+        while len(children.get(head, ())) == 1:  # most of the time there is no fork, and no need for weights
+            head = children[head][0]
+        weights = self.subtree_weights() if head in children else {}
         while head in children:
             head = max(children[head], key=lambda root: self._rank(weights[root], root))
         return head

@@ -143,7 +143,7 @@ class Transition:
             state = self._next_epoch(state, epoch, root)
             epoch += 1
             steps += 1
-        return replace(state, slot=slot)
+        return state if state.slot == slot else replace(state, slot=slot)
 
     def _next_epoch(self, state: ChainState, epoch: int, root: Hash32) -> ChainState:
         return replace(

@@ -25,6 +25,8 @@ class StatementPool:
         self.evidence: dict[Address, Slashing] = {}
         """The first evidence against each validator."""
         self._votes: dict[int, dict[Address, Attestation]] = {}
+        self._highest: dict[Address, tuple[int, int]] = {}
+        """The highest source epoch and the highest target epoch of each validator's votes."""
         self._headers: dict[tuple[int, Address], SignedHeader] = {}
 
     def has_others(self, keys: Collection[Address], epoch: int) -> bool:
@@ -45,7 +47,10 @@ class StatementPool:
         validator, source, target = attestation.validator, attestation.source.epoch, attestation.target.epoch
         if self.knows(attestation):
             return None  # as most votes in blocks; each later vote has been compared with it
-        if validator not in self.evidence:
+        highest_source, highest_target = self._highest.get(validator, (-1, -1))
+        self._highest[validator] = max(source, highest_source), max(target, highest_target)
+        follows_all = source >= highest_source and target > highest_target  # so it conflicts with none
+        if not follows_all and validator not in self.evidence:
             for epoch, votes in self._votes.items():
                 held = votes.get(validator)
                 # one vote surrounds the other if their sources and targets differ in opposite directions

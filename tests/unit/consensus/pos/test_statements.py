@@ -26,6 +26,7 @@ from evmesh.node.consensus.pos.messages import (
     decode_claim,
 )
 from evmesh.node.consensus.pos.protection import SlashingProtection
+from evmesh.node.consensus.pos.statement_pool import StatementPool
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.primitives.scalars import Hash32
 from tests.unit.consensus.pos.scenes import GENESIS, address, block_of, rules
@@ -206,3 +207,13 @@ def test_the_convicted_leave_and_the_last_one_stays() -> None:
     assert active_at(chain, 5, {1: 5}) == (0, 2)
     assert active_at(chain, 5, {0: 1, 1: 5, 2: 5}) == (0, 1, 2)
     assert 1 not in DutyRoster(chain).of(5, {1: 5}).committee(20)
+
+
+@given(st.lists(st.tuples(st.integers(0, 5), st.integers(1, 4), st.sampled_from([A, B])), max_size=8))
+def test_the_pool_finds_the_first_vote_that_conflicts_with_an_earlier_one(drawn: list[tuple[int, int, Hash32]]) -> None:
+    pool, votes = StatementPool(), [attestation(0, source, source + span, head) for source, span, head in drawn]
+    for index, vote in enumerate(votes):
+        conflicts = any(conviction(Slashing(earlier, vote)) for earlier in votes[:index])
+        assert (pool.add_vote(vote) is not None) == conflicts
+        if conflicts:
+            break
