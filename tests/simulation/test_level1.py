@@ -13,6 +13,8 @@ from evmesh.network.simulator.level1 import Level1Run, WiredSimulation
 from evmesh.network.simulator.runs import EXCEPTION, run
 from evmesh.network.simulator.scenario import Scenario
 from evmesh.network.simulator.swarm import drawn_scenario
+from evmesh.node.consensus.bft import head_start
+from evmesh.node.consensus.bft.round_machine import RoundMachine
 from evmesh.node.consensus.journal import Journal
 from evmesh.node.consensus.pos.core import PosEngine
 
@@ -38,6 +40,21 @@ def test_drawn_seeds_of_any_size(engine: str, seed: int) -> None:
     result = run(1, chosen_scenario(engine, 1, seed, None, None, None))
     assert result.violation is None, str(result.violation)
     assert result.judged_progress
+
+
+def test_drawn_seeds_in_which_small_blocks_get_a_head_start(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(head_start, "TRANSACTIONS_MIN", 1)
+    monkeypatch.setattr(head_start, "GAS_MIN", 1)
+    monkeypatch.setattr(head_start, "LOOK_MS", 30)
+    propose, early = RoundMachine._propose, []
+    monkeypatch.setattr(
+        RoundMachine, "_propose", lambda self, new: (early.append(not self.started), propose(self, new))
+    )
+    for seed in range(2 * BLOCK):
+        result = run(1, chosen_scenario("bft", 1, seed, 4, None, None))
+        assert result.violation is None, f"seed {seed}: {result.violation}"
+        assert result.judged_progress
+    assert sum(early) >= BLOCK, "only some scenarios have transactions"
 
 
 NAMED = {
