@@ -7,7 +7,7 @@
 engine.py        the protocol between engine and driver: inputs and effects
 validators       the validator set: weights, quorums, the proposer of a round
 proposal_fields  header fields that consensus prescribes (timestamp, prev_randao, roots)
-proposer_settings  those that the proposer chooses
+proposer_settings  header fields that the proposer chooses
 journal, signer  the log of signed messages, and the keys, which sign only what the log allows
 bft/             accountable Tendermint
 pos/             simplified Gasper
