@@ -1,4 +1,4 @@
-"""The header fields that a proposer chooses, and how they join those that consensus prescribes."""
+"""The header fields that a proposer chooses for its blocks."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ class ProposerSettings:
     gas_limit: int = 36_000_000
 
     def attributes(self, request: BuildPayload) -> PayloadAttributes:
-        """All fields that the builder needs."""
+        """The builder's attributes: these fields, and those that the engine prescribes."""
         return PayloadAttributes(
             timestamp=request.timestamp,
             prev_randao=request.prev_randao,

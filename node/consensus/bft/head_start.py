@@ -16,17 +16,17 @@ from evmesh.node.consensus.bft.vote_keeper import VoteKeeper
 from evmesh.node.types.blocks import Block
 
 LOOK_MS: Final = 110
-"""The time between two looks at the pool. While clients send to a peer, its batches come more often than this."""
+"""The time between two looks at the pool: longer than the pause between two batches of a peer under load."""
 LEAD_MS: Final = 3 * LOOK_MS
-"""So long before the height starts, the proposer first looks at its pool."""
+"""The proposer first looks at its pool this long before the height starts."""
 TRANSACTIONS_MIN: Final = 256
-"""Fewer take so little time that they need no head start."""
+"""A block with fewer transactions is usually so quick that it needs no head start."""
 GAS_MIN: Final = 3_000_000
 """TRANSACTIONS_MIN transactions use more than this under every fork."""
 
 
 def next_look_ms(remaining_ms: int, first: bool) -> int | None:
-    """After what time to look at the pool, if the height starts in ``remaining_ms``. None: that would be too late."""
+    """The time until the next look at the pool. None if the height, due in ``remaining_ms``, starts too soon."""
     after_ms = max(0 if first else LOOK_MS, remaining_ms - LEAD_MS)
     return after_ms if remaining_ms - after_ms > LOOK_MS // 2 else None
 
