@@ -203,7 +203,11 @@ class LmdbDatabase:
                         for key, value in ordered:
                             if value is None:
                                 transaction.delete(key)
-                    transaction.cursor().putmulti(values)
+                    cursor = transaction.cursor()
+                    for start in range(0, len(values), ENTRIES_BETWEEN_LOOKS):
+                        if start:  # in a large database each entry brings some 100 KB of the map into memory
+                            self._let_go()
+                        cursor.putmulti(values[start : start + ENTRIES_BETWEEN_LOOKS])
                 break
             except lmdb.MapFullError:
                 self._grow(sum(len(key) + len(value or b"") for key, value in ordered))

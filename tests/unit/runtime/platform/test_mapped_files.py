@@ -69,6 +69,24 @@ def test_reads_alone_let_go_of_pages(tmp_path: Path, monkeypatch: pytest.MonkeyP
     database.close()
 
 
+def test_a_large_write_lets_go_of_pages_before_it_ends(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    database = LmdbDatabase(tmp_path, synced=False)
+    keys = [number.to_bytes(4, "big") for number in range(40_000)]
+    first, second = Batch(), Batch()
+    first.entries.update(dict.fromkeys(keys, bytes(1_000)))
+    second.entries.update(dict.fromkeys(keys[::8], b"new"))  # all over the file
+    database.write(first, durable=True)
+    mapped_files.let_go((tmp_path / "data.mdb").resolve(), 0)
+    measure, seen = mapped_files.mapped_bytes, []
+    without = measure()
+    monkeypatch.setattr(mapped_files.let_go, "__defaults__", (without,))
+    monkeypatch.setattr(mapped_files, "mapped_bytes", lambda: seen.append(measure()) or seen[-1])
+    database.write(second, durable=True)
+    assert max(seen) < without + 16 * MB
+    assert database.get_many(keys) == [bytes(1_000) if number % 8 else b"new" for number in range(len(keys))]
+    database.close()
+
+
 def test_readers_do_not_notice(tmp_path: Path) -> None:
     database = filled(tmp_path, 1_000)
     wrong: list[int] = []
