@@ -45,6 +45,11 @@ PORTION: Final = 256
 READERS_MAX: Final = 512
 ENTRIES_BETWEEN_LOOKS: Final = 128
 """After so many entries or pages were read or written, the database looks whether too much of it is in memory."""
+GROWTH_BYTES_MIN: Final = 4 << 20
+"""The database releases pages again only if so many more bytes are mapped than after the last release.
+
+Large libraries such as LLVM keep a process above the limit for mapped files, and each release takes a millisecond.
+"""
 
 _NO_SPACE: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.ENOMEM)
 
@@ -68,6 +73,7 @@ class LmdbDatabase:
         self._last_page = -1
         self._entries_used = 0
         """Since the last look at how much of the map is in memory."""
+        self._mapped_after_release = 0
         path.mkdir(parents=True, exist_ok=True)
         self._lock_file = _lock_directory(path)
         try:
@@ -228,7 +234,9 @@ class LmdbDatabase:
     def _let_go(self) -> None:
         """Release pages of the map if too many are in memory. The caller holds a lock, so that the map stays."""
         self._entries_used = 0
-        mapped_files.let_go(self._data_file)
+        has_grown = mapped_files.mapped_bytes() >= self._mapped_after_release + GROWTH_BYTES_MIN
+        if has_grown and mapped_files.let_go(self._data_file):
+            self._mapped_after_release = mapped_files.mapped_bytes()
 
     def _grow(self, batch_bytes: int) -> None:
         size = self._environment.info()["map_size"]

@@ -30,7 +30,9 @@ def _libc() -> ctypes.CDLL | None:
 
 
 def mapped_bytes() -> int:
-    """The bytes of mapped files that are in memory and count for this process."""
+    """The bytes of mapped files that are in memory and count for this process; 0 if the system does not tell."""
+    if not system.HAS_PROC:
+        return 0
     with open("/proc/self/statm", "rb", buffering=0) as file:
         return int(file.read().split()[2]) * os.sysconf("SC_PAGE_SIZE")
 

@@ -87,6 +87,16 @@ def test_a_large_write_lets_go_of_pages_before_it_ends(tmp_path: Path, monkeypat
     database.close()
 
 
+def test_large_libraries_do_not_cause_a_release_at_each_look(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    let_go, releases = mapped_files.let_go, []
+    monkeypatch.setattr(mapped_files, "let_go", lambda file: releases.append(let_go(file, 0)) or releases[-1])
+    batch = Batch()
+    batch.entries.update({number.to_bytes(4, "big"): b"1" for number in range(100 * ENTRIES_BETWEEN_LOOKS)})
+    with LmdbDatabase(tmp_path, synced=False) as database:
+        database.write(batch, durable=True)
+    assert 0 < len(releases) < 5
+
+
 def test_readers_do_not_notice(tmp_path: Path) -> None:
     database = filled(tmp_path, 1_000)
     wrong: list[int] = []
