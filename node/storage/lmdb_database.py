@@ -91,19 +91,13 @@ class LmdbDatabase:
         pending = self._pending
         if key in pending:
             return pending[key]
-        if not 0 < len(key) <= KEY_BYTES_MAX:
-            return None
         with self._map_lock:
             self._check_open()
             try:
                 with self._environment.begin() as transaction:
-                    value: bytes | None = transaction.get(key)
+                    return self._read(transaction, key)
             except lmdb.Error as error:
                 raise _database_error(error, self._path) from error
-            self._entries_used += 1 + len(value or b"") // self._page_size
-            if self._entries_used >= ENTRIES_BETWEEN_LOOKS:  # clients read much faster than blocks are written
-                self._let_go()
-            return value
 
     def get_many(self, keys: Sequence[bytes]) -> list[bytes | None]:
         """The values in the order of ``keys``, all from the same moment."""
@@ -112,13 +106,20 @@ class LmdbDatabase:
             pending = self._pending
             try:
                 with self._environment.begin() as transaction:
-                    read = transaction.get
-                    return [
-                        pending[key] if key in pending else read(key) if 0 < len(key) <= KEY_BYTES_MAX else None
-                        for key in keys
-                    ]
+                    return [pending[key] if key in pending else self._read(transaction, key) for key in keys]
             except lmdb.Error as error:
                 raise _database_error(error, self._path) from error
+
+    def _read(self, transaction: Any, key: bytes) -> bytes | None:
+        value: bytes | None = transaction.get(key) if 0 < len(key) <= KEY_BYTES_MAX else None
+        self._count_read(value)
+        return value
+
+    def _count_read(self, value: bytes | None) -> None:
+        """Reads must release pages, too: clients, peers and pruning read much faster than blocks are written."""
+        self._entries_used += 1 + len(value or b"") // self._page_size
+        if self._entries_used >= ENTRIES_BETWEEN_LOOKS:
+            self._let_go()
 
     def iterate(self, prefix: bytes, start: bytes = b"", reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
         """Yield pairs whose key has ``prefix``, from ``prefix + start`` on or, with ``reverse``, down from there."""
@@ -154,7 +155,8 @@ class LmdbDatabase:
                     if len(pairs) == PORTION:
                         next_key = key
                         break
-                    pairs[key] = cursor.value()
+                    pairs[key] = value = cursor.value()
+                    self._count_read(value)
                     found = step()
 
             def fits(key: bytes) -> bool:
@@ -201,19 +203,13 @@ class LmdbDatabase:
         if not entries:
             return
         ordered = sorted(entries.items())  # so that neighbouring keys use the same pages
-        values = [entry for entry in ordered if entry[1] is not None]
         while True:
             try:
                 with self._environment.begin(write=True) as transaction:
-                    if len(values) < len(ordered):
-                        for key, value in ordered:
-                            if value is None:
-                                transaction.delete(key)
-                    cursor = transaction.cursor()
-                    for start in range(0, len(values), ENTRIES_BETWEEN_LOOKS):
+                    for start in range(0, len(ordered), ENTRIES_BETWEEN_LOOKS):
                         if start:  # in a large database each entry brings some 100 KB of the map into memory
                             self._let_go()
-                        cursor.putmulti(values[start : start + ENTRIES_BETWEEN_LOOKS])
+                        _apply(transaction, ordered[start : start + ENTRIES_BETWEEN_LOOKS])
                 break
             except lmdb.MapFullError:
                 self._grow(sum(len(key) + len(value or b"") for key, value in ordered))
@@ -278,6 +274,16 @@ class LmdbDatabase:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         self.close()
+
+
+def _apply(transaction: Any, entries: list[tuple[bytes, bytes | None]]) -> None:
+    """Store the entries in a write transaction. The value None deletes its key."""
+    values = [entry for entry in entries if entry[1] is not None]
+    if len(values) < len(entries):
+        for key, value in entries:
+            if value is None:
+                transaction.delete(key)
+    transaction.cursor().putmulti(values)
 
 
 def _seek_down(cursor: Any, prefix: bytes, first: bytes | None) -> bool:

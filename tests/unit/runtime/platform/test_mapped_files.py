@@ -18,13 +18,15 @@ VALUE = bytes(range(250)) * 16
 
 
 def filled(path: Path, count: int = 4_000) -> LmdbDatabase:
-    """16 MB, all of them read once."""
+    """16 MB, all of them in memory."""
     database = LmdbDatabase(path, synced=False)
     batch = Batch()
     for number in range(count):
         batch.put(number.to_bytes(4, "big"), VALUE)
-    database.write(batch, durable=True)
-    assert sum(1 for _ in database.iterate(b"")) == count
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(mapped_files.let_go, "__defaults__", (2**40,))
+        database.write(batch, durable=True)
+        assert sum(1 for _ in database.iterate(b"")) == count
     return database
 
 
@@ -48,7 +50,7 @@ def test_a_write_lets_go_of_pages_when_they_are_many(tmp_path: Path, monkeypatch
 
 def test_after_many_reads_a_small_write_lets_go_of_pages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(mapped_files.let_go, "__defaults__", (2**40,))
-    database = filled(tmp_path)
+    database = filled(tmp_path, 32 * ENTRIES_BETWEEN_LOOKS)  # so that reading them ends with a look
     assert all(database.get(number.to_bytes(4, "big")) for number in range(ENTRIES_BETWEEN_LOOKS - 1))
     held = mapped_files.mapped_bytes()
     monkeypatch.setattr(mapped_files.let_go, "__defaults__", (held - 8 * MB,))
@@ -59,22 +61,33 @@ def test_after_many_reads_a_small_write_lets_go_of_pages(tmp_path: Path, monkeyp
     database.close()
 
 
-def test_reads_alone_let_go_of_pages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+READS = {
+    "get": lambda database, keys: [database.get(key) for key in keys],
+    "get_many": lambda database, keys: database.get_many(keys),
+    "iterate": lambda database, keys: [value for _, value in database.iterate(b"")],
+}
+
+
+@pytest.mark.parametrize("way", READS)
+def test_reads_alone_let_go_of_pages(way: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     database = filled(tmp_path)
     mapped_files.let_go((tmp_path / "data.mdb").resolve(), 0)
     without = mapped_files.mapped_bytes()
     monkeypatch.setattr(mapped_files.let_go, "__defaults__", (without,))
-    assert all(database.get(number.to_bytes(4, "big")) == VALUE for number in range(4_000))
+    assert READS[way](database, [number.to_bytes(4, "big") for number in range(4_000)]) == [VALUE] * 4_000
     assert mapped_files.mapped_bytes() < without + 8 * MB
     database.close()
 
 
-def test_a_large_write_lets_go_of_pages_before_it_ends(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("new", [b"new", None], ids=["put", "delete"])
+def test_a_large_write_lets_go_of_pages_before_it_ends(
+    new: bytes | None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     database = LmdbDatabase(tmp_path, synced=False)
     keys = [number.to_bytes(4, "big") for number in range(40_000)]
     first, second = Batch(), Batch()
     first.entries.update(dict.fromkeys(keys, bytes(1_000)))
-    second.entries.update(dict.fromkeys(keys[::8], b"new"))  # all over the file
+    second.entries.update(dict.fromkeys(keys[::8], new))  # all over the file
     database.write(first, durable=True)
     mapped_files.let_go((tmp_path / "data.mdb").resolve(), 0)
     measure, seen = mapped_files.mapped_bytes, []
@@ -83,7 +96,7 @@ def test_a_large_write_lets_go_of_pages_before_it_ends(tmp_path: Path, monkeypat
     monkeypatch.setattr(mapped_files, "mapped_bytes", lambda: seen.append(measure()) or seen[-1])
     database.write(second, durable=True)
     assert max(seen) < without + 16 * MB
-    assert database.get_many(keys) == [bytes(1_000) if number % 8 else b"new" for number in range(len(keys))]
+    assert database.get_many(keys) == [bytes(1_000) if number % 8 else new for number in range(len(keys))]
     database.close()
 
 
