@@ -14,8 +14,8 @@ from typing import Any, Final
 from evmesh.network.faults.link_policy import NS_PER_MS
 from evmesh.network.simulator.entropy import seeded_random
 from evmesh.network.simulator.world import World
-from evmesh.node.consensus.driver import LARGE_TOPIC, SMALL_TOPIC
 from evmesh.node.consensus.engine import Codec, ConsensusMessage
+from evmesh.node.consensus.sending import LARGE_TOPIC, SMALL_TOPIC
 from evmesh.node.p2p.gossip import Gossip
 from evmesh.node.p2p.identity import NodeId
 from evmesh.node.p2p.requests import RequestFailed, Requests

@@ -310,7 +310,7 @@ class Chain:
         return self.store.operations(block_hash)
 
     def above_finalized(self) -> list[tuple[Block, bytes]]:
-        """The finalized block and the stored blocks above it, on all branches, parents first, with their seals."""
+        """The finalized block and all stored blocks above it, parents first, with seals but without transactions."""
         return self._head.above_finalized()
 
     def view_at(self, header: Header) -> StateView:

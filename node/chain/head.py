@@ -85,7 +85,7 @@ class Head:
         self._store.stage_block(batch, candidate.block, candidate.receipts, candidate.operations, candidate.access_list)
 
     def above_finalized(self) -> list[tuple[Block, bytes]]:
-        """The finalized block and every stored block that descends from it, parents first, each with its seal."""
+        """The finalized block and its stored descendants, parents first, with seals but without transactions."""
         descendants: list[tuple[Block, bytes]] = []
         finalized_hash = self.finalized.hash
         known = {finalized_hash: None}
@@ -95,7 +95,7 @@ class Head:
                 raise CorruptDatabase(f"stored block 0x{block_hash.hex()} has no body")
             if block_hash == finalized_hash or block.header.parent_hash in known:
                 known[block_hash] = None
-                descendants.append((block, self._store.seal(block_hash) or b""))
+                descendants.append((block.without_transactions(), self._store.seal(block_hash) or b""))
         return descendants
 
     def unfinalized_above(self, number: int) -> list[Hash32]:

@@ -136,6 +136,10 @@ class Ledger:
         raw = self._database.get(schema.decision(self.head.number))
         return [] if raw is None else [_read(raw)[:2]]
 
+    def block_by_hash(self, block_hash: bytes) -> Block | None:
+        """None: decisions have no branches, so peers ask for them by number."""
+        return None
+
     def block_by_number(self, number: int) -> Block | None:
         """The decision with this number; the genesis block comes before the first one."""
         if number == self._chain.genesis.number:

@@ -61,11 +61,15 @@ class ChainDoor(Protocol):
         ...
 
     def above_finalized(self) -> list[tuple[Block, bytes]]:
-        """The finalized block and the stored ones above it, with their seals."""
+        """The finalized block and the stored ones above it, with seals but without transactions."""
         ...
 
     def header_by_hash(self, block_hash: bytes) -> Header | None:
         """The header of a known block."""
+        ...
+
+    def block_by_hash(self, block_hash: bytes) -> Block | None:
+        """A block of ``store_block``."""
         ...
 
     def block_by_number(self, number: int) -> Block | None:

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Awaitable, Callable, Collection, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import suppress
 from functools import partial
 from typing import Final, Protocol
@@ -48,6 +48,7 @@ from evmesh.node.consensus.engine import (
     Publish,
     RecordEvidence,
     SendDecided,
+    SendStored,
     SendTo,
     SetTimer,
     SignAndPublish,
@@ -64,6 +65,7 @@ from evmesh.node.consensus.journal import Journal
 from evmesh.node.consensus.proposal_fields import decode_whole
 from evmesh.node.consensus.proposer_settings import ProposerSettings
 from evmesh.node.consensus.refusals import Refusals
+from evmesh.node.consensus.sending import LARGE_TOPIC, SMALL_TOPIC, Sender
 from evmesh.node.consensus.signer import RefusedToSign
 from evmesh.node.consensus.validator_contract import InvalidValidatorState, ValidatorReader
 from evmesh.node.consensus.validators import ValidatorSet
@@ -81,8 +83,6 @@ from evmesh.node.types.blocks import Header
 from evmesh.node.types.invalid import InvalidBlock
 from evmesh.node.types.transactions import Transaction
 
-LARGE_TOPIC: Final = "consensus/proposal"
-SMALL_TOPIC: Final = "consensus/vote"
 SMALL_BYTES_MAX: Final = 512
 DECODE_ASIDE_BYTES: Final = 256 * 1024
 """Longer messages are decoded in a worker thread."""
@@ -90,8 +90,6 @@ MUTED_A_POINT: Final = 32
 """A peer loses score after so many messages of muted peers."""
 INBOX_MAX: Final = 4096
 """Messages of peers that wait for the engine. Further ones are ignored; peers may send them again."""
-DECIDED_BYTES_MAX: Final = 8 * 1024 * 1024
-"""Bytes of decided blocks that are sent in answer to one status."""
 
 
 class MessageSigner(Protocol):
@@ -133,8 +131,7 @@ class ConsensusDriver:
         self.on_peer_height: Callable[[NodeId, int], None] = lambda peer, height: None
         """Called with the height that a peer reports in its status. Sync uses it."""
         self.on_decided: Callable[[Header], None] = lambda header: None
-        self.shorten: Callable[[ConsensusMessage, bytes, NodeId | None], Collection[NodeId]] = lambda *sent: ()
-        """Sends a message with a block in a shorter form, to one peer or to all. Returns the peers that get it so."""
+        self.sender = Sender(codec, chain, switch)
         self.syncing: Callable[[], dict[str, int] | None] = lambda: None
         """The progress of the sync ("from", "to" block numbers) for ``inspect``, or None."""
         self.block_due_ms = 0
@@ -321,16 +318,18 @@ class ConsensusDriver:
             case SignAndSend(peer, message):
                 if self._signer is not None:
                     with suppress(RefusedToSign):
-                        self._send(peer, self._signer.sign_unrecorded(message))
+                        self.sender.send(peer, self._signer.sign_unrecorded(message))
             case TrustLog():
                 if self._journal is not None:
                     self._journal.trust()
             case Publish(message):
-                self._publish(message)
+                self.sender.publish(message)
             case SendTo(peer, message):
-                self._send(peer, message)
+                self.sender.send(peer, message)
             case SendDecided():
-                self._send_decided(effect)
+                self.sender.send_decided(effect)
+            case SendStored():
+                self.sender.send_stored(effect)
             case SetTimer(key, after_ms):
                 self._set_timer(key, after_ms)
             case CancelTimer(key):
@@ -371,39 +370,8 @@ class ConsensusDriver:
             return
         height, round_number, kind = effect.draft.slot
         self._log.debug("signed", slot=f"{height}/{round_number}/{kind:d}")
-        self._publish(message)
+        self.sender.publish(message)
         self._own.append(MessageReceived(self._now(), None, message))
-
-    def _topic(self, message: ConsensusMessage) -> str:
-        return LARGE_TOPIC if self._codec.is_large(message) else SMALL_TOPIC
-
-    def _publish(self, message: ConsensusMessage) -> None:
-        if self._switch is not None:
-            topic, payload = self._topic(message), message.encode()
-            others = () if topic == SMALL_TOPIC else self.shorten(message, payload, None)
-            self._switch.gossip.publish(topic, payload, others)
-
-    def _send(self, peer: bytes | None, message: ConsensusMessage) -> None:
-        if self._switch is None:
-            return
-        topic, payload = self._topic(message), message.encode()
-        for node_id in self._switch.peer_ids() if peer is None else [NodeId(peer)]:
-            if topic == SMALL_TOPIC or not self.shorten(message, payload, node_id):
-                self._switch.send(node_id, topic, payload)
-
-    def _send_decided(self, effect: SendDecided) -> None:
-        if self._switch is None:
-            return
-        room, peer = DECIDED_BYTES_MAX, NodeId(effect.peer)
-        for number in range(effect.first, effect.last + 1):
-            block = self._chain.block_by_number(number)
-            seal = self._chain.seal_of(block.hash) if block else None
-            if block is None or seal is None:
-                return
-            payload = (message := self._codec.decided(block, seal)).encode()
-            room -= len(payload)
-            if room < 0 or not (self.shorten(message, payload, peer) or self._switch.send(peer, LARGE_TOPIC, payload)):
-                return
 
     def _set_timer(self, key: TimerKey, after_ms: int) -> None:
         earlier = self._timers.pop(key, None)

@@ -116,7 +116,7 @@ class Started:
     finalized: Header | None = None
     """The finalized block; None if it is the head, as in engines whose head is always final."""
     blocks: tuple[tuple[Block, bytes], ...] = ()
-    """The finalized block and every stored block above it, on all branches, parents first, each with its seal."""
+    """The finalized block and all stored blocks above it, parents first, with seals but without transactions."""
     validators: ValidatorSet | None = None
     """The validators of the block after ``head``, read from the state; None if the genesis file's never change."""
     evidence: tuple[bytes, ...] = ()
@@ -265,11 +265,19 @@ class SendTo:
 
 @frozen
 class SendDecided:
-    """Send the decided blocks ``first``..``last`` with their certificates to a peer that is behind."""
+    """Send the canonical blocks ``first``..``last`` with their seals to a peer that is behind."""
 
     peer: bytes
     first: int
     last: int
+
+
+@frozen
+class SendStored:
+    """Send stored blocks of any branch with their seals to a peer. ``hashes``: parents first."""
+
+    peer: bytes
+    hashes: tuple[Hash32, ...]
 
 
 @frozen
@@ -369,6 +377,7 @@ Effect: TypeAlias = (
     | Publish
     | SendTo
     | SendDecided
+    | SendStored
     | BuildPayload
     | LookAtPool
     | ExecutePayload

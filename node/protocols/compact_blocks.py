@@ -15,8 +15,9 @@ from dataclasses import replace
 from typing import Any, Final
 
 from evmesh.node.consensus.doors import ChainDoor
-from evmesh.node.consensus.driver import LARGE_TOPIC, ConsensusDriver
+from evmesh.node.consensus.driver import ConsensusDriver
 from evmesh.node.consensus.engine import ConsensusMessage
+from evmesh.node.consensus.sending import LARGE_TOPIC
 from evmesh.node.execution.block import transactions_root
 from evmesh.node.p2p import scoring
 from evmesh.node.p2p.identity import NodeId
@@ -92,7 +93,7 @@ class CompactBlocks:
         self._tries: dict[NodeId, TokenBucket] = {}
         self._asking: dict[NodeId, None] = {}
         self._scope: TaskScope | None = None
-        driver.shorten = self._send
+        driver.sender.shorten = self._send
         switch.on_peer_up(self._on_peer_up)
         switch.on_peer_down(self._on_peer_down)
         switch.gossip.subscribe(COMPACT, self._judge, self._judge_at_once)

@@ -260,6 +260,10 @@ class Block:
         """RLP([transactions, ommers, withdrawals]), as in the database."""
         return rlp.encode_list((self._body_items(),))
 
+    def without_transactions(self) -> Block:
+        """A copy that takes little memory, for those who only need the header and the rest of the body."""
+        return Block(self.header, (), self.ommers, self.withdrawals)
+
     def forget_encoding(self) -> None:
         """Free the memory of the encoded body, once the block is stored."""
         remember(self, "_items", None)

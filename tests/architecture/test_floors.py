@@ -46,7 +46,13 @@ LEAVES = ("node.config", "node.keys", "node.version")
 
 FEW_GUESTS = {
     "node.forks": ("node.chain",),
-    "node.p2p": ("node.consensus.driver", "node.consensus.assembly", "node.protocols", "node.rpc"),
+    "node.p2p": (
+        "node.consensus.driver",
+        "node.consensus.sending",
+        "node.consensus.assembly",
+        "node.protocols",
+        "node.rpc",
+    ),
 }
 """Rooms that only these (and the roof) may import."""
 

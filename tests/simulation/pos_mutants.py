@@ -22,6 +22,7 @@ from evmesh.node.consensus.pos.fork_choice import ForkChoice, Refused
 from evmesh.node.consensus.pos.justification import Justification, weigh
 from evmesh.node.consensus.pos.messages import Attestation, SignedBlock
 from evmesh.node.consensus.pos.protection import SlashingProtection
+from evmesh.node.consensus.pos.range_sync import RangeSync
 from evmesh.node.consensus.pos.state import ChainState, InvalidTransition, Transition
 from evmesh.node.consensus.pos.statement_pool import StatementPool
 from tests.simulation import pos_scenarios as scenarios
@@ -326,7 +327,7 @@ MUTANTS = [
         ((state, "conviction", lambda slashing: "double vote"),),
         scenarios.a_block_whose_evidence_convicts_nobody_is_refused,
     ),
-    Mutant("no sync by range", ((Exchange, "_ask_range", _empty),), test_engine.test_late_follower_catches_up),
+    Mutant("no sync by range", ((RangeSync, "on_peer_ahead", _empty),), test_engine.test_late_follower_catches_up),
     Mutant("no sync by root", ((Exchange, "ask_for", _empty),), scenarios.missing_parent_is_asked_for),
     Mutant(
         "no votes pulled",

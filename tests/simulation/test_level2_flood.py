@@ -6,7 +6,7 @@ import pytest
 
 from evmesh.network.simulator.blueprint import make_blueprint
 from evmesh.network.simulator.simulation import Simulation
-from evmesh.node.consensus.driver import LARGE_TOPIC, SMALL_TOPIC
+from evmesh.node.consensus.sending import LARGE_TOPIC, SMALL_TOPIC
 
 BURST_MS = 10
 SMALL_A_BURST = 30

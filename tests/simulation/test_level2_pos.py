@@ -10,6 +10,8 @@ from evmesh.network.simulator.blueprint import make_blueprint
 from evmesh.network.simulator.simulation import Simulation
 from evmesh.network.simulator.traffic import FEES, Traffic
 from evmesh.network.wallet import build
+from evmesh.node.consensus import sending
+from evmesh.node.consensus.engine import SendDecided, SendStored
 from evmesh.node.types.transactions import Transaction
 
 TOPIC = "0x" + "42".rjust(64, "0")
@@ -188,3 +190,60 @@ def test_minutes_without_two_thirds_then_finality_returns() -> None:
         assert min(_finalized(simulation)) > stood + 50
         assert simulation.run_until(lambda: _one_head(simulation), 1_000)
         simulation.check_same_chains()
+
+
+def test_blocks_that_wait_for_finality_keep_their_transactions_only_on_disk() -> None:
+    def in_memory(name: str) -> int:
+        blocks = simulation.nodes[name].driver.engine.tree.blocks.values()
+        return sum(len(block.signed.block.transactions) for block in blocks if block.signed)
+
+    with _simulation(4) as simulation:
+        simulation.start()
+        assert simulation.run_until_height(8)
+        simulation.partition(["n0", "n1"], ["n2", "n3"])
+        sent = {name: _send(simulation, name, account, 0) for account, name in enumerate(["n0", "n2"])}
+        places = lambda: [simulation.nodes[name].chain.transaction_location(sent[name].hash) for name in sent]  # noqa: E731
+        assert simulation.run_until(lambda: all(places()), 20_000)
+        blocks = {name: block_hash for name, (block_hash, _) in zip(sent, places(), strict=True)}
+        assert in_memory("n0") == in_memory("n2") == 0
+        simulation.cut_power("n0")
+        simulation.run_for(100)
+        simulation.start("n0")
+        simulation.run_for(1_000)
+        assert not any(block.transactions for block, _ in simulation.nodes["n0"].chain.above_finalized())
+        simulation.heal()
+        assert simulation.run_until(lambda: _one_head(simulation), 5_000)
+        for name, other in (("n0", "n2"), ("n2", "n0")):
+            assert simulation.nodes[other].chain.block_by_hash(blocks[name]).transactions == (sent[name],)
+
+
+@pytest.mark.parametrize("together", [3, 2], ids=["one is away", "halves"])
+@pytest.mark.parametrize("room", [1, 12_000], ids=["one block", "ten blocks"])
+def test_nodes_meet_again_if_few_blocks_fit_into_an_answer(
+    together: int, room: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(sending, "STORED_BYTES_MAX", room)
+    with _simulation(2) as simulation:
+        simulation.start()
+        assert simulation.run_until_height(8)
+        names = list(simulation.nodes)
+        simulation.partition(names[:together], names[together:])
+        simulation.run_for(60_000)
+        highest = max(node.chain.head.number for node in simulation.nodes.values())
+        simulation.heal()
+        assert simulation.run_until(lambda: min(_finalized(simulation)) > highest, 40_000)
+        simulation.check_same_chains()
+
+
+@pytest.mark.parametrize(("room", "count"), [(1, 1), (10**6, 4)])
+def test_an_answer_has_only_the_blocks_that_fit(room: int, count: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    with _simulation(1) as simulation:
+        simulation.start()
+        assert simulation.run_until_height(6)
+        node, sent = simulation.nodes["n0"], []
+        monkeypatch.setattr(sending, "STORED_BYTES_MAX", room)
+        sender = node.driver.sender
+        sender.shorten = lambda message, payload, peer: sent.append(message.block.number) or [peer]
+        sender.send_decided(SendDecided(b"peer", 1, 4))
+        sender.send_stored(SendStored(b"peer", tuple(map(node.chain.canonical_hash, range(1, 5)))))
+        assert sent == [1, 2, 3, 4][:count] + [1, 2, 3, 4][-count:]

@@ -2,6 +2,7 @@
 
 core           the engine: slots, validator duties, block import, head and finality
 exchange       statuses, requests and answers; blocks that wait for their parent
+range_sync     requests of a node that is far behind
 block_tree     the unfinalized blocks with their states, and the fork choice over them
 statement_pool recent votes and signed headers, and the evidence that they contain
 fork_choice    the fork choice store: LMD-GHOST on abstract values

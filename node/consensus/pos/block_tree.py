@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from evmesh.node.consensus.pos.checkpoints import Checkpoint, Finality, first_slot
 from evmesh.node.consensus.pos.committees import Duties
@@ -17,7 +18,10 @@ from evmesh.node.types.blocks import Header
 
 @frozen
 class TreeBlock:
-    """A valid block. ``signed`` is None for the first block of the tree."""
+    """A valid block. ``signed`` is None for the first block of the tree.
+
+    ``signed`` lacks the transactions, which only the database has: while finality stalls, the tree grows and grows.
+    """
 
     header: Header
     state: ChainState
@@ -106,7 +110,7 @@ class BlockTree:
         root = header.hash
         unrealized = self.transition.unrealized(state, root)
         self.store.add_block(BlockNode(root, header.parent_hash, signed.at_slot, state.finality, unrealized, timely))
-        self.blocks[root] = TreeBlock(header, state, signed)
+        self.blocks[root] = TreeBlock(header, state, replace(signed, block=signed.block.without_transactions()))
         for slashing in signed.body.slashings:
             if isinstance(slashing.first, Attestation):
                 self.discard(slashing.validator)

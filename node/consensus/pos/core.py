@@ -168,7 +168,7 @@ class PosEngine:
 
     def progress(self) -> dict[str, int] | None:
         """The progress of a sync as block numbers ("from", "to"); None if there is none."""
-        return self.exchange.progress if self._tree is not None else None
+        return self.exchange.ranges.progress if self._tree is not None else None
 
     def inspect(self) -> dict[str, object]:
         """State for RPC, in JSON types."""
@@ -280,7 +280,7 @@ class PosEngine:
 
     def _may_act(self, slot: int) -> bool:
         epoch = self.rules.epoch(slot)
-        may = bool(self.keys) and epoch >= self._delay.from_epoch and not self.exchange.catching_up
+        may = bool(self.keys) and epoch >= self._delay.from_epoch and not self.exchange.ranges.catching_up
         return may and (self.pool.has_others(self.keys, epoch) or not self.clock.is_contradicted(self._at))
 
     def _propose(self, slot: int) -> None:
@@ -465,7 +465,7 @@ class PosEngine:
         self._move_marks()
         if signed.at_slot == slot and slot > self._attested_slot:
             self._attest(slot)
-        self._emit(*self.exchange.on_imported(signed.block.number, signed.at_slot))
+        self._emit(*self.exchange.ranges.on_imported(signed.block.number, signed.at_slot))
         for child, peer in self.waiting.children_of(root):
             self._check_block(child, peer)
 

@@ -1,7 +1,8 @@
 """Synchronisation with peers: statuses, requests for blocks, and blocks that wait for their parent.
 
 A block whose parent is unknown waits here, and the node requests the parent by root. A node that is far behind requests
-finalized blocks by number. Each status lists the validators whose votes a node has, so that peers can send the others.
+blocks by number (range_sync.py). Each status lists the validators whose votes a node has, so that peers can send the
+others.
 """
 
 from __future__ import annotations
@@ -11,15 +12,10 @@ from collections.abc import Iterable
 from itertools import islice
 from typing import Final
 
-from evmesh.node.consensus.engine import Effect, SendDecided, SendTo
+from evmesh.node.consensus.engine import Effect, SendDecided, SendStored, SendTo
 from evmesh.node.consensus.pos.block_tree import BlockTree
-from evmesh.node.consensus.pos.messages import (
-    RANGE_MAX,
-    GetBlocksByRange,
-    GetBlocksByRoot,
-    SignedBlock,
-    Status,
-)
+from evmesh.node.consensus.pos.messages import GetBlocksByRange, GetBlocksByRoot, SignedBlock, Status
+from evmesh.node.consensus.pos.range_sync import RangeSync
 from evmesh.node.consensus.pos.state import ChainState
 from evmesh.node.consensus.pos.statement_pool import StatementPool
 from evmesh.node.primitives.frozen import frozen
@@ -32,8 +28,6 @@ ANSWERED_MAX: Final = 256
 """Blocks and votes that are sent to one peer in one slot."""
 ASKED_MAX: Final = 512
 PEERS_MAX: Final = 256
-STALLED_SLOTS: Final = 4
-"""A range sync without progress for so many slots is aborted."""
 
 
 @frozen
@@ -74,6 +68,10 @@ class WaitingBlocks:
         """Whether a block waits for this parent."""
         return any(signed.block.header.parent_hash == root for signed, _ in self._blocks.values())
 
+    def has_number(self, number: int) -> bool:
+        """Whether a block with this number waits."""
+        return any(signed.block.number == number for signed, _ in self._blocks.values())
+
     def children_of(self, parent: bytes) -> list[tuple[SignedBlock, bytes | None]]:
         """Remove and return the children of ``parent``."""
         return self._take(
@@ -112,12 +110,7 @@ class Exchange:
         self._answered: dict[bytes, tuple[int, int]] = {}
         self._heads: dict[bytes, bytes] = {}
         """The head in each peer's latest status."""
-        self._range_next = 0
-        self._range_last = 0
-        self._range_peer: bytes | None = None
-        self._range_slot = 0
-        self._range_attempt = 0
-        self._range_moves = False
+        self.ranges = RangeSync(tree)
 
     def status(self) -> Status:
         """This node's status message."""
@@ -144,7 +137,7 @@ class Exchange:
     def ask_for(self, root: bytes, peer: bytes | None, tip: bool = False) -> list[Effect]:
         """Request a block, once per slot. ``tip``: a recent block, which a running range sync will reach anyway."""
         slot = self._tree.store.slot
-        if tip and self._range_runs:
+        if tip and self.ranges.runs:
             return []
         if peer is None or root in self._tree or self._asked.get(root) == slot:
             return []
@@ -163,69 +156,14 @@ class Exchange:
             return effects
         far_ahead = status.head_number > self._tree.head().header.number + ANCESTORS_MAX
         if far_ahead or status.finalized_number > self._tree.finalized().header.number:
-            return [*effects, *self._ask_range(peer, status.head_number)]
+            return [*effects, *self.ranges.on_peer_ahead(peer, status.head_number, waiting.has_number)]
         return [*effects, *self.ask_for(waiting.oldest_missing(status.head), peer, tip=True)]
-
-    def _ask_range(self, peer: bytes, last: int) -> list[Effect]:
-        """Start a range sync at the head. If that brought nothing, the next one starts at the finalized block."""
-        slot = self._tree.store.slot
-        if self._range_runs:
-            return []
-        self._range_attempt += 1
-        base = self._tree.head() if self._range_attempt % 2 else self._tree.finalized()
-        self._range_peer, self._range_last, self._range_slot, self._range_moves = peer, last, slot, False
-        return self._next_range(base.header.number + 1)
-
-    def _next_range(self, first: int) -> list[Effect]:
-        peer, count = self._range_peer, min(RANGE_MAX, self._range_last - first + 1)
-        if peer is None or count <= 0:
-            self._range_peer = None
-            self._range_attempt = 0
-            return []
-        self._range_next = first + count
-        return [SendTo(peer, GetBlocksByRange(first, count))]
-
-    def on_imported(self, number: int, at_slot: int) -> list[Effect]:
-        """Continue a range sync when the last block of a request has been imported."""
-        slot = self._tree.store.slot
-        if self._range_peer is None:
-            return []
-        if number >= self._range_last:
-            # the sync is complete, so validator duties may start again
-            self._range_peer = None
-            self._range_attempt = 0
-            return []
-        if at_slot + self._tree.rules.slots_per_epoch >= slot:
-            # a recent block, not part of the sync
-            return []
-        self._range_slot, self._range_moves = slot, True
-        return self._next_range(number + 1) if number + 1 >= self._range_next else []
-
-    @property
-    def catching_up(self) -> bool:
-        """Whether a range sync is importing old blocks, so that the head is outdated.
-
-        The claim of a peer to be ahead is not enough: it could stop this node from voting.
-        """
-        return self._range_runs and self._range_moves
-
-    @property
-    def progress(self) -> dict[str, int] | None:
-        """The progress of a range sync as block numbers; None if there is none."""
-        if not self.catching_up:
-            return None
-        return {"from": self._tree.head().header.number, "to": self._range_last}
-
-    @property
-    def _range_runs(self) -> bool:
-        return self._range_peer is not None and self._tree.store.slot < self._range_slot + STALLED_SLOTS
 
     def on_peer_down(self, peer: bytes) -> None:
         """Drop the data of a peer that has disconnected."""
         self._answered.pop(peer, None)
         self._heads.pop(peer, None)
-        if self._range_peer == peer:
-            self._range_peer = None
+        self.ranges.on_peer_down(peer)
 
     # --- answers -----------------------------------------------------------------------------------
 
@@ -253,33 +191,19 @@ class Exchange:
 
     def on_by_root(self, peer: bytes, request: GetBlocksByRoot) -> list[Effect]:
         """Send the requested blocks and their unfinalized ancestors that the peer lacks, parents first."""
-        effects: list[Effect] = []
+        hashes: list[Hash32] = []
         held = {node.header.hash for node in self._tree.chain(self._heads.get(peer, b""))}
         for root in request.roots:
             found = [
-                node.signed
+                node.header.hash
                 for node in islice(self._tree.chain(root), ANCESTORS_MAX)
                 if node.signed is not None and (node.header.hash == root or node.header.hash not in held)
             ]
-            granted = self._grant(peer, len(found))
-            effects += [SendTo(peer, signed) for signed in reversed(found[:granted])]
-        return effects
+            hashes += reversed(found[: self._grant(peer, len(found))])
+        return [SendStored(peer, tuple(hashes))] if hashes else []
 
     def on_by_range(self, peer: bytes, request: GetBlocksByRange) -> list[Effect]:
-        """Send canonical blocks by number: finalized ones from the database, others from the tree."""
-        granted = self._grant(peer, request.count)
-        if not granted:
-            return []
-        last = request.first + granted - 1
-        finalized = self._tree.finalized().header.number
-        effects: list[Effect] = []
-        if request.first <= finalized:
-            effects.append(SendDecided(peer, max(1, request.first), min(last, finalized)))
-        above = [
-            node.signed
-            for node in self._tree.chain(self._tree.store.head())
-            if node.signed is not None
-            and finalized < node.header.number
-            and request.first <= node.header.number <= last
-        ]
-        return [*effects, *(SendTo(peer, signed) for signed in reversed(above))]
+        """Send canonical blocks by number."""
+        first = max(1, request.first)
+        last = min(request.first + self._grant(peer, request.count) - 1, self._tree.head().header.number)
+        return [SendDecided(peer, first, last)] if first <= last else []

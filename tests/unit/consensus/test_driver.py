@@ -8,8 +8,9 @@ from dataclasses import replace
 from evmesh.node.chain.chain import Chain
 from evmesh.node.consensus.bft.messages import NIL, NONE, ChainDomain, Kind, Proposal, Statement, decode
 from evmesh.node.consensus.bft.seals import decode_certificate
-from evmesh.node.consensus.driver import INBOX_MAX, LARGE_TOPIC, SMALL_TOPIC
+from evmesh.node.consensus.driver import INBOX_MAX
 from evmesh.node.consensus.proposal_fields import prev_randao
+from evmesh.node.consensus.sending import LARGE_TOPIC, SMALL_TOPIC
 from evmesh.node.consensus.signer import Secp256k1Key
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.execution.block import transactions_root

@@ -11,11 +11,11 @@ import pytest
 
 from evmesh.node.consensus.bft import messages as bft
 from evmesh.node.consensus.bft.messages import NIL, NONE, ChainDomain, Kind, Proposal, Statement
-from evmesh.node.consensus.driver import LARGE_TOPIC, SMALL_TOPIC
 from evmesh.node.consensus.pos import messages as pos
 from evmesh.node.consensus.pos.checkpoints import Checkpoint
 from evmesh.node.consensus.pos.messages import Attestation, SignedBlock
 from evmesh.node.consensus.refusals import FADE_MS, STRIKES_COUNTED_MAX, STRIKES_MAX, Refusals
+from evmesh.node.consensus.sending import LARGE_TOPIC, SMALL_TOPIC
 from evmesh.node.consensus.signer import Secp256k1Key
 from evmesh.node.crypto import secp256k1
 from evmesh.node.p2p.identity import NodeId

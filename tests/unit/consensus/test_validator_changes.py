@@ -7,7 +7,7 @@ import pytest
 from evmesh.network import abi
 from evmesh.node.consensus.bft.messages import NONE, ChainDomain, Evidence, Kind, Statement
 from evmesh.node.consensus.bft.seals import decode_certificate, decode_seal
-from evmesh.node.consensus.driver import SMALL_TOPIC
+from evmesh.node.consensus.sending import SMALL_TOPIC
 from evmesh.node.consensus.signer import Secp256k1Key
 from evmesh.node.consensus.validator_contract import (
     CONVICTED,

@@ -11,7 +11,7 @@ import pytest
 from evmesh.network.simulator.blueprint import make_blueprint
 from evmesh.network.simulator.simulation import Simulation
 from evmesh.network.wallet import Fees, build
-from evmesh.node.consensus.driver import LARGE_TOPIC
+from evmesh.node.consensus.sending import LARGE_TOPIC
 from evmesh.node.node import MakeSwitch, Node
 from evmesh.node.p2p.identity import NodeId
 from evmesh.node.p2p.requests import RequestRefused

@@ -7,9 +7,9 @@ import pytest
 from evmesh.network import abi
 from evmesh.node.chain import adoption
 from evmesh.node.consensus.bft.messages import NONE, ChainDomain, Evidence, Kind, Statement
-from evmesh.node.consensus.driver import SMALL_TOPIC
 from evmesh.node.consensus.engine import InvalidSeal
 from evmesh.node.consensus.pos.seals import decode_seal
+from evmesh.node.consensus.sending import SMALL_TOPIC
 from evmesh.node.consensus.signer import Secp256k1Key
 from evmesh.node.consensus.validator_contract import VALIDATOR_CONTRACT
 from evmesh.node.p2p.identity import NodeId

@@ -25,6 +25,7 @@ from evmesh.node.consensus.engine import (
     Publish,
     RecordEvidence,
     SendDecided,
+    SendStored,
     SendTo,
     SetTimer,
     SignAndPublish,
@@ -112,6 +113,9 @@ class Node:
                 chain = {block.number: (block, seal) for block, seal in self.canonical()}
                 for number in range(first, last + 1):
                     net.send(self, peer, decode_seal(*chain[number])[0])
+            case SendStored(peer, hashes):
+                for block_hash in hashes:
+                    net.send(self, peer, decode_seal(*self.stored[block_hash])[0])
             case BuildPayload():
                 body = self.engine._building[effect.request]
                 block = block_of(net.rules, self.stored[effect.parent_hash][0].header, body, self.net.extra(self))

@@ -400,7 +400,7 @@ def test_a_peer_gets_only_the_ancestors_that_it_lacks() -> None:
         status = replace(engine.exchange.status(), head=held)
         engine.handle(MessageReceived(net.at, peer, status))
         effects = engine.handle(MessageReceived(net.at, peer, GetBlocksByRoot((wanted,))))
-        return [effect.message.block.hash for effect in effects]
+        return [block_hash for effect in effects for block_hash in effect.hashes]
 
     assert answer(chain[2], chain[0]) == [chain[1], chain[0]]
     assert answer(chain[0], chain[3]) == [chain[3]], "it may have lost the block"

@@ -1,0 +1,115 @@
+"""A node that is far behind requests a peer's canonical blocks by number.
+
+An answer has room for a few large blocks only, and nothing marks its end. So the node must find out two things:
+
+- How many blocks fit. After a short answer it asks for as many as came, so that the last block ends each answer.
+- Where the peer's chain leaves its own. It tries its head, then its finalized block, and then bisects between them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from evmesh.node.consensus.engine import Effect, SendTo
+from evmesh.node.consensus.pos.block_tree import BlockTree
+from evmesh.node.consensus.pos.messages import RANGE_MAX, GetBlocksByRange
+
+STALLED_SLOTS: Final = 4
+"""An attempt without progress for so many slots is aborted."""
+PAUSED_SLOTS: Final = 2
+"""If no further block of an answer has come for so many slots, the answer had no room for the others."""
+
+
+class RangeSync:
+    """One attempt at a time, with one peer."""
+
+    def __init__(self, tree: BlockTree) -> None:
+        self._tree = tree
+        self._peer: bytes | None = None
+        self._last = 0
+        """The number of the peer's head when the attempt began."""
+        self._asked = range(0)
+        self._count = RANGE_MAX
+        self._imported = 0
+        """The number of the latest block that this attempt has brought; 0 if there is none."""
+        self._active_slot = 0
+        self._failures = 0
+        """Attempts in a row that have brought nothing."""
+        self._starts = range(0)
+        """The numbers that the peer's first block unknown to this node can have."""
+
+    @property
+    def runs(self) -> bool:
+        """Whether the node waits for an answer."""
+        return self._peer is not None and self._tree.store.slot < self._active_slot + STALLED_SLOTS
+
+    @property
+    def catching_up(self) -> bool:
+        """Whether old blocks are being imported, so that the head is outdated.
+
+        The claim of a peer to be ahead is not enough: it could stop this node from voting.
+        """
+        return self.runs and self._imported > 0
+
+    @property
+    def progress(self) -> dict[str, int] | None:
+        """The progress as block numbers; None if the node is not catching up."""
+        return {"from": self._tree.head().header.number, "to": self._last} if self.catching_up else None
+
+    def on_peer_ahead(self, peer: bytes, last: int, lacks_parent: Callable[[int], bool]) -> list[Effect]:
+        """Begin an attempt, or go on after a short answer.
+
+        ``lacks_parent(number)``: whether a block with this number waits for its parent.
+        """
+        slot = self._tree.store.slot
+        if not self.runs:
+            first = self._choose_start(lacks_parent)
+            self._peer, self._last, self._active_slot, self._count, self._imported = peer, last, slot, RANGE_MAX, 0
+            return self._ask(first)
+        if peer == self._peer and slot >= self._active_slot + PAUSED_SLOTS and self._imported in self._asked:
+            self._count, self._active_slot = self._imported - self._asked.start + 1, slot
+            return self._ask(self._imported + 1)
+        return []
+
+    def _choose_start(self, lacks_parent: Callable[[int], bool]) -> int:
+        tree, tried = self._tree, self._asked.start
+        self._failures = self._failures + 1 if self._asked and not self._imported else 0
+        if self._failures:
+            # either the answer did not connect to the tree, or the tree had all of its blocks
+            low, high = self._starts.start, self._starts.stop
+            self._starts = range(low, min(high, tried)) if lacks_parent(tried) else range(max(low, tried + 1), high)
+        if self._failures == 1:
+            return tree.finalized().header.number + 1
+        if self._failures and self._starts:
+            return self._starts[len(self._starts) // 2]
+        highest = max(block.header.number for block in tree.blocks.values())
+        self._failures, self._starts = 0, range(tree.finalized().header.number + 1, highest + 2)
+        return tree.head().header.number + 1
+
+    def _ask(self, first: int) -> list[Effect]:
+        self._asked = range(first, min(first + self._count, self._last + 1))
+        if self._peer is None or not self._asked:
+            self._peer = None
+            return []
+        return [SendTo(self._peer, GetBlocksByRange(first, len(self._asked)))]
+
+    def on_imported(self, number: int, at_slot: int) -> list[Effect]:
+        """Go on when the last block of a request has been imported."""
+        slot = self._tree.store.slot
+        if self._peer is None:
+            return []
+        if number >= self._last:
+            # the sync is complete, so validator duties may start again
+            self._peer, self._asked = None, range(0)
+            return []
+        if at_slot + self._tree.rules.slots_per_epoch >= slot:
+            # a recent block, not part of the sync
+            return []
+        self._active_slot, self._imported = slot, number
+        return self._ask(number + 1) if number + 1 >= self._asked.stop else []
+
+    def on_peer_down(self, peer: bytes) -> None:
+        """End an attempt with this peer."""
+        if self._peer == peer:
+            self._peer = None

@@ -1,0 +1,79 @@
+"""Sends the messages of an engine to peers, and the stored blocks that they lack."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator
+from typing import Final
+
+from evmesh.node.consensus.doors import ChainDoor
+from evmesh.node.consensus.engine import Codec, ConsensusMessage, SendDecided, SendStored
+from evmesh.node.p2p.identity import NodeId
+from evmesh.node.p2p.switch import Switch
+from evmesh.node.types.blocks import Block
+
+LARGE_TOPIC: Final = "consensus/proposal"
+SMALL_TOPIC: Final = "consensus/vote"
+STORED_BYTES_MAX: Final = 8 * 1024 * 1024
+"""An answer to a status or request has stored blocks up to this size, and at least one."""
+
+
+class Sender:
+    """Carries out the effects that send something. Without a switch it does nothing."""
+
+    def __init__(self, codec: Codec, chain: ChainDoor, switch: Switch | None) -> None:
+        self.shorten: Callable[[ConsensusMessage, bytes, NodeId | None], Collection[NodeId]] = lambda *sent: ()
+        """Sends a message with a block in a shorter form, to one peer or to all. Returns the peers that get it so."""
+        self._codec = codec
+        self._chain = chain
+        self._switch = switch
+
+    def publish(self, message: ConsensusMessage) -> None:
+        """Send to all nodes, also through others."""
+        if self._switch is not None:
+            topic, payload = self._topic(message), message.encode()
+            others = () if topic == SMALL_TOPIC else self.shorten(message, payload, None)
+            self._switch.gossip.publish(topic, payload, others)
+
+    def send(self, peer: bytes | None, message: ConsensusMessage) -> None:
+        """Send to one peer, or to all connected peers (None)."""
+        if self._switch is not None:
+            payload = message.encode()
+            for node_id in self._switch.peer_ids() if peer is None else [NodeId(peer)]:
+                self._send(node_id, message, payload)
+
+    def send_decided(self, effect: SendDecided) -> None:
+        """If the blocks are too large, send the first ones: the peer can add them at once."""
+        blocks = map(self._chain.block_by_number, range(effect.first, effect.last + 1))
+        for message, payload in self._with_seals(blocks):
+            if not self._send(NodeId(effect.peer), message, payload):
+                return
+
+    def send_stored(self, effect: SendStored) -> None:
+        """If the blocks are too large, send the last ones: the peer then asks for their parent."""
+        newest_first = list(self._with_seals(map(self._chain.block_by_hash, reversed(effect.hashes))))
+        for message, payload in reversed(newest_first):
+            self._send(NodeId(effect.peer), message, payload)
+
+    def _with_seals(self, blocks: Iterable[Block | None]) -> Iterator[tuple[ConsensusMessage, bytes]]:
+        """Yield the message for each block and its encoding, until a block is missing or the answer is full."""
+        size = 0
+        for block in blocks:
+            seal = self._chain.seal_of(block.hash) if block else None
+            if block is None or seal is None:
+                return
+            message = self._codec.decided(block, seal)
+            payload = message.encode()
+            if size and size + len(payload) > STORED_BYTES_MAX:
+                return
+            size += len(payload)
+            yield message, payload
+
+    def _topic(self, message: ConsensusMessage) -> str:
+        return LARGE_TOPIC if self._codec.is_large(message) else SMALL_TOPIC
+
+    def _send(self, peer: NodeId, message: ConsensusMessage, payload: bytes) -> bool:
+        """False if the peer is not connected."""
+        topic = self._topic(message)
+        if topic == LARGE_TOPIC and self.shorten(message, payload, peer):
+            return True
+        return self._switch is not None and self._switch.send(peer, topic, payload)
