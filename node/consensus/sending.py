@@ -9,12 +9,13 @@ from evmesh.node.consensus.doors import ChainDoor
 from evmesh.node.consensus.engine import Codec, ConsensusMessage, SendDecided, SendStored
 from evmesh.node.p2p.identity import NodeId
 from evmesh.node.p2p.switch import Switch
+from evmesh.node.p2p.wire import PAYLOAD_BYTES_MAX
 from evmesh.node.types.blocks import Block
 
 LARGE_TOPIC: Final = "consensus/proposal"
 SMALL_TOPIC: Final = "consensus/vote"
 STORED_BYTES_MAX: Final = 8 * 1024 * 1024
-"""An answer to a status or request has stored blocks up to this size, and at least one."""
+"""An answer to a status or request has stored blocks up to this size, or a single larger one."""
 
 
 class Sender:
@@ -63,7 +64,7 @@ class Sender:
                 return
             message = self._codec.decided(block, seal)
             payload = message.encode()
-            if size and size + len(payload) > STORED_BYTES_MAX:
+            if size + len(payload) > (STORED_BYTES_MAX if size else PAYLOAD_BYTES_MAX):
                 return
             size += len(payload)
             yield message, payload

@@ -247,3 +247,6 @@ def test_an_answer_has_only_the_blocks_that_fit(room: int, count: int, monkeypat
         sender.send_decided(SendDecided(b"peer", 1, 4))
         sender.send_stored(SendStored(b"peer", tuple(map(node.chain.canonical_hash, range(1, 5)))))
         assert sent == [1, 2, 3, 4][:count] + [1, 2, 3, 4][-count:]
+        monkeypatch.setattr(sending, "PAYLOAD_BYTES_MAX", 100)
+        sender.send_decided(SendDecided(b"peer", 1, 4))
+        assert len(sent) == 2 * count, "no frame has room for such a block"

@@ -20,7 +20,7 @@ from evmesh.node.types.blocks import Header
 class TreeBlock:
     """A valid block. ``signed`` is None for the first block of the tree.
 
-    ``signed`` lacks the transactions, which only the database has: while finality stalls, the tree grows and grows.
+    ``signed`` lacks the transactions, which only the database has: while finality stalls, the tree keeps growing.
     """
 
     header: Header

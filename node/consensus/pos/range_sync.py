@@ -30,14 +30,17 @@ class RangeSync:
         self._last = 0
         """The number of the peer's head when the attempt began."""
         self._asked = range(0)
+        """The numbers in the latest request."""
         self._count = RANGE_MAX
+        """How many blocks an answer has room for, as far as known."""
         self._imported = 0
         """The number of the latest block that this attempt has brought; 0 if there is none."""
         self._active_slot = 0
+        """When the attempt began, or last brought a block."""
         self._failures = 0
         """Attempts in a row that have brought nothing."""
         self._starts = range(0)
-        """The numbers that the peer's first block unknown to this node can have."""
+        """The first block that this node lacks has one of these numbers."""
 
     @property
     def runs(self) -> bool:
@@ -68,7 +71,7 @@ class RangeSync:
             self._peer, self._last, self._active_slot, self._count, self._imported = peer, last, slot, RANGE_MAX, 0
             return self._ask(first)
         if peer == self._peer and slot >= self._active_slot + PAUSED_SLOTS and self._imported in self._asked:
-            self._count, self._active_slot = self._imported - self._asked.start + 1, slot
+            self._count = self._imported - self._asked.start + 1
             return self._ask(self._imported + 1)
         return []
 
