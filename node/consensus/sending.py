@@ -29,7 +29,7 @@ class Sender:
         self._switch = switch
 
     def publish(self, message: ConsensusMessage) -> None:
-        """Send to all nodes, also through others."""
+        """Gossip a message: peers forward it to all nodes."""
         if self._switch is not None:
             topic, payload = self._topic(message), message.encode()
             others = () if topic == SMALL_TOPIC else self.shorten(message, payload, None)
@@ -43,14 +43,14 @@ class Sender:
                 self._send(node_id, message, payload)
 
     def send_decided(self, effect: SendDecided) -> None:
-        """If the blocks are too large, send the first ones: the peer can add them at once."""
+        """Send canonical blocks. If not all fit, send the oldest, which the peer can add to its chain at once."""
         blocks = map(self._chain.block_by_number, range(effect.first, effect.last + 1))
         for message, payload in self._with_seals(blocks):
             if not self._send(NodeId(effect.peer), message, payload):
                 return
 
     def send_stored(self, effect: SendStored) -> None:
-        """If the blocks are too large, send the last ones: the peer then asks for their parent."""
+        """Send blocks of any branch. If not all fit, send the newest; the peer then asks for the missing parent."""
         newest_first = list(self._with_seals(map(self._chain.block_by_hash, reversed(effect.hashes))))
         for message, payload in reversed(newest_first):
             self._send(NodeId(effect.peer), message, payload)
@@ -73,7 +73,7 @@ class Sender:
         return LARGE_TOPIC if self._codec.is_large(message) else SMALL_TOPIC
 
     def _send(self, peer: NodeId, message: ConsensusMessage, payload: bytes) -> bool:
-        """False if the peer is not connected."""
+        """Send the short form if there is one, else the payload. Returns False if the peer is not connected."""
         topic = self._topic(message)
         if topic == LARGE_TOPIC and self.shorten(message, payload, peer):
             return True

@@ -116,7 +116,7 @@ class LmdbDatabase:
         return value
 
     def _count_read(self, value: bytes | None) -> None:
-        """Reads must release pages, too: clients, peers and pruning read much faster than blocks are written."""
+        """Count a read, and release pages after many: clients, peers and pruning read faster than blocks come."""
         self._entries_used += 1 + len(value or b"") // self._page_size
         if self._entries_used >= ENTRIES_BETWEEN_LOOKS:
             self._let_go()

@@ -2,7 +2,7 @@
 
 An answer has room for a few large blocks only, and nothing marks its end. So the node must find out two things:
 
-- How many blocks fit. After a short answer it asks for as many as came, so that the last block ends each answer.
+- How many blocks fit. After a short answer it asks for only as many as came, so that the next answers are complete.
 - Where the peer's chain leaves its own. It tries its head, then its finalized block, and then bisects between them.
 """
 
@@ -22,7 +22,7 @@ PAUSED_SLOTS: Final = 2
 
 
 class RangeSync:
-    """One attempt at a time, with one peer."""
+    """Requests ranges of blocks from one peer at a time. An attempt lasts until it is complete or stalls."""
 
     def __init__(self, tree: BlockTree) -> None:
         self._tree = tree
@@ -76,6 +76,7 @@ class RangeSync:
         return []
 
     def _choose_start(self, lacks_parent: Callable[[int], bool]) -> int:
+        """The first number to request: the one after the head, then after the finalized block, then by bisection."""
         tree, tried = self._tree, self._asked.start
         self._failures = self._failures + 1 if self._asked and not self._imported else 0
         if self._failures:
