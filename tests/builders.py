@@ -18,7 +18,7 @@ from evmesh.node.runtime.transport import TcpNetwork
 from evmesh.node.runtime.workers import InlineWorkers
 from evmesh.node.storage.database import Database, MemoryDatabase
 from evmesh.node.telemetry.logs import Log
-from evmesh.node.types.blocks import Block, Header
+from evmesh.node.types.blocks import Block, Header, Withdrawal
 from evmesh.node.types.transactions import FEE_MARKET, Transaction
 
 CHAIN_ID = 31337
@@ -138,3 +138,12 @@ async def finalize(chain: Chain, block: Block) -> None:
 def hash_of(text: str) -> Hash32:
     """Any hash."""
     return keccak256(text.encode())
+
+
+FALSE_BODIES = {
+    "a transaction more": lambda block: replace(block, transactions=(*block.transactions, transfer(1, 7))),
+    "an ommer": lambda block: replace(block, ommers=(block.header,)),
+    "a withdrawal": lambda block: replace(block, withdrawals=(Withdrawal(0, 0, block.header.coinbase, 1),)),
+    "no list of withdrawals": lambda block: replace(block, withdrawals=None),
+}
+"""Ways to change a block that leave its hash, and so all signatures for it, as they are."""

@@ -39,15 +39,24 @@ def header_hash_of(block: bytes) -> Hash32:
     return keccak256(parts[0])
 
 
-def decode_whole(codec: Codec, payload: bytes) -> ConsensusMessage:
-    """Decode a message, and check that its block has the transactions of its header. Raises MalformedMessage.
+def has_its_body(block: Block) -> bool:
+    """Whether a block has the transactions of its header, and no ommers or withdrawals, which no engine allows.
 
-    Otherwise a peer that forwards a block could change them, and this node would take the real block for invalid.
+    Signatures cover the header only. Each block from a peer must pass this check before an engine gets it. Otherwise
+    the peer could change the body, and this node would take the real block for invalid.
     """
+    header = block.header
+    if block.ommers or block.withdrawals != (None if header.withdrawals_root is None else ()):
+        return False
+    return transactions_root(block) == header.transactions_root
+
+
+def decode_whole(codec: Codec, payload: bytes) -> ConsensusMessage:
+    """Decode a message, and check the body of its block. Raises MalformedMessage."""
     message = codec.decode(payload)
     block: Block | None = getattr(message, "block", None)
-    if block is not None and transactions_root(block) != block.header.transactions_root:
-        raise MalformedMessage("the block's transactions are not those of its header")
+    if block is not None and not has_its_body(block):
+        raise MalformedMessage("the block's body does not belong to its header")
     return message
 
 

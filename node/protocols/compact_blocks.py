@@ -17,8 +17,8 @@ from typing import Any, Final
 from evmesh.node.consensus.doors import ChainDoor
 from evmesh.node.consensus.driver import ConsensusDriver
 from evmesh.node.consensus.engine import ConsensusMessage
+from evmesh.node.consensus.proposal_fields import has_its_body
 from evmesh.node.consensus.sending import LARGE_TOPIC
-from evmesh.node.execution.block import transactions_root
 from evmesh.node.p2p import scoring
 from evmesh.node.p2p.identity import NodeId
 from evmesh.node.p2p.rate_limit import Rate, TokenBucket
@@ -198,8 +198,7 @@ class CompactBlocks:
         gossip, transactions = self._switch.gossip, tuple([tx for tx in found if tx is not None])
         if sum([len(tx.encode()) for tx in transactions]) <= PAYLOAD_BYTES_MAX:
             message = _with(compact.message, transactions)
-            block = _block(message)
-            if transactions_root(block) == block.header.transactions_root:
+            if has_its_body(_block(message)):
                 if not compact.published or gossip.complete(compact.peer, LARGE_TOPIC, message.encode()):
                     self._driver.on_synced_block(compact.peer, message)
                 return

@@ -18,6 +18,7 @@ from evmesh.node.consensus.bft.codec import BftCodec
 from evmesh.node.consensus.doors import ChainDoor
 from evmesh.node.consensus.driver import ConsensusDriver
 from evmesh.node.consensus.engine import ConsensusMessage, InvalidSeal, MalformedMessage, UnknownSigners
+from evmesh.node.consensus.proposal_fields import has_its_body
 from evmesh.node.p2p.identity import NodeId
 from evmesh.node.p2p.requests import RequestFailed, Requests
 from evmesh.node.p2p.scoring import REJECTED
@@ -188,6 +189,8 @@ class Sync:
                     if block.number == self._chain.head.number + 1:
                         raise
                     break  # the validators change in this range, so the rest is requested again from there
+                if not has_its_body(block):
+                    raise BadAnswer(f"the body of block {block.number} does not belong to its header")
                 entries.append(_Entry(block, self._seals.decided(block, seal)))
                 parent_hash = block.hash
         except (rlp.RLPError, InvalidBlock, InvalidTransaction, InvalidSeal, MalformedMessage) as error:

@@ -22,7 +22,7 @@ from evmesh.node.p2p.identity import NodeId
 from evmesh.node.p2p.verdict import VerdictKind
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.scalars import Hash32
-from tests.builders import transfer
+from tests.builders import FALSE_BODIES, transfer
 from tests.driver_mesh import KEYS, Cluster, MeshNode, virtually
 
 STRANGER = NodeId(b"\x77" * 32)
@@ -239,8 +239,9 @@ def test_a_node_under_a_flood_keeps_its_round_trip_with_the_others(engine, work)
 
 
 @pytest.mark.parametrize("engine", ["bft", "pos"])
-def test_a_block_with_other_transactions_does_not_spoil_the_real_one(engine):
-    """Signatures cover the header only, so a peer can forward a true proposal with other transactions."""
+@pytest.mark.parametrize("change", FALSE_BODIES)
+def test_a_block_with_another_body_does_not_spoil_the_real_one(engine, change):
+    """Signatures cover the header only, so a peer can forward a true proposal with another body."""
 
     async def main():
         cluster, node = await _network(engine)
@@ -250,7 +251,7 @@ def test_a_block_with_other_transactions_does_not_spoil_the_real_one(engine):
         async def after_the_lie(peer, payload):
             message = node.driver._codec.decode(payload)
             if message.block.transactions and not verdicts:
-                lie = replace(message, block=replace(message.block, transactions=()))
+                lie = replace(message, block=FALSE_BODIES[change](message.block))
                 verdicts.append((await handler(STRANGER, lie.encode())).kind)
             return await handler(peer, payload)
 

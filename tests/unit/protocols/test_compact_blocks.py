@@ -19,6 +19,7 @@ from evmesh.node.p2p.switch import Switch
 from evmesh.node.p2p.verdict import VerdictKind
 from evmesh.node.primitives import rlp
 from evmesh.node.protocols.compact_blocks import COMPACT, MISSING, TRANSACTIONS_MAX, TRANSACTIONS_MIN, TRIES
+from tests.builders import FALSE_BODIES
 
 COUNT = 2 * TRANSACTIONS_MIN
 
@@ -122,6 +123,20 @@ def test_a_node_that_cannot_complete_it_gets_the_whole(engine: str) -> None:
     with Network(engine) as network:
         # the list of a liar, or two transactions with the same short id
         network.on_compact = lambda name, compact: replace(compact, ids=compact.ids[::-1]) if name == "n1" else compact
+        network.load()
+        assert network.all_have_it()
+        assert network.whole == ["n1"]
+        network.check_same_chains()
+
+
+@pytest.mark.parametrize("change", ["an ommer", "a withdrawal", "no list of withdrawals"])
+def test_a_compact_proposal_with_another_body_does_not_spoil_the_real_one(engine: str, change: str) -> None:
+    def lie(name: str, compact: Any) -> Any:
+        message = replace(compact.message, block=FALSE_BODIES[change](compact.message.block))
+        return replace(compact, message=message) if name == "n1" else compact
+
+    with Network(engine) as network:
+        network.on_compact = lie
         network.load()
         assert network.all_have_it()
         assert network.whole == ["n1"]

@@ -18,6 +18,8 @@ from evmesh.node.protocols.serving import (
     decode_request,
     encode_range,
 )
+from evmesh.node.types.blocks import decode_block
+from tests.builders import FALSE_BODIES
 from tests.driver_mesh import Cluster, MeshNode, virtually
 
 PEER = NodeId(b"\x55" * 32)
@@ -124,6 +126,8 @@ class _Lies:
             pairs = [(block, _fewer(seal)) for block, seal in pairs]
         elif self._kind == "bad signature":
             pairs = [(block, _unsigned(seal)) for block, seal in pairs]
+        elif self._kind in FALSE_BODIES:
+            pairs = [(FALSE_BODIES[self._kind](decode_block(block)).encode(), seal) for block, seal in pairs]
         return rlp.encode([list(pair) for pair in pairs])
 
 
@@ -146,6 +150,7 @@ def _unsigned(seal: bytes) -> bytes:
         ("seal of another", True),
         ("too few", True),
         ("bad signature", True),
+        *((kind, True) for kind in FALSE_BODIES),
         ("empty", False),
         ("silent", False),
     ],
