@@ -1,6 +1,6 @@
 """Finds where the chains of nodes separate, and records which blocks each node replaces when they join again.
 
-A node forgets a branch when finality rejects it, so all blocks are read while they are canonical.
+A node forgets a branch when finality rejects it, so all blocks that are not final are read while they are canonical.
 """
 
 from __future__ import annotations
@@ -40,26 +40,27 @@ class BranchWatch:
         self.clients = clients
         self.fork = fork
         self.results: dict[str, tuple[Result, ...]] = {}
-        """The results by block, for all blocks that were canonical on any node."""
+        """The results by block, for all blocks that were canonical on a node, and not final there."""
         self._now: dict[str, dict[int, str]] = {client.name: {} for client in clients}
         self._left: dict[str, dict[int, str]] = {client.name: {} for client in clients}
 
     def look(self) -> None:
         """Read the chains of all nodes up to their heads. Nodes that do not answer are unchanged."""
-        answers = ask_all(self.clients, self._chain)
+        answers = ask_all(self.clients, lambda client: (client.block_number("finalized"), self._chain(client)))
         chosen: dict[str, list[str]] = {}
         new: dict[str, None] = {}
-        for client, chain in zip(self.clients, answers, strict=True):
-            if not isinstance(chain, dict):
+        for client, answer in zip(self.clients, answers, strict=True):
+            if not isinstance(answer, tuple):
                 continue
+            finalized, chain = answer
             before = self._now[client.name]
             replaced = {number: block for number, block in before.items() if chain.get(number, block) != block}
             if replaced and not self._left[client.name]:
                 # all later blocks are replaced, too, even if the new chain is shorter
                 self._left[client.name] = {number: block for number, block in before.items() if number >= min(replaced)}
             self._now[client.name] = chain
-            for block in chain.values():
-                if block not in self.results and block not in new:
+            for number, block in chain.items():
+                if number > finalized and block not in self.results and block not in new:
                     new[block] = None
                     chosen.setdefault(client.name, []).append(block)
         for results in ask_all(self.clients, lambda client: _results(client, chosen.get(client.name, ()))):
@@ -127,18 +128,21 @@ def _results(client: NodeClient, blocks: Sequence[str]) -> dict[str, tuple[Resul
         part = blocks[start : start + BATCH]
         answers = client.batch_outcomes([("eth_getBlockByHash", [block_hash, False]) for block_hash in part])
         found |= dict.fromkeys(part, ())
-        full = [
-            block_hash
-            for block_hash, block in zip(part, answers, strict=True)
-            if isinstance(block, dict) and block["transactions"]
-        ]
-        bodies = client.batch_outcomes([("eth_getBlockByHash", [block_hash, True]) for block_hash in full])
-        receipts = client.batch_outcomes([("eth_getBlockReceipts", [block_hash]) for block_hash in full])
-        for block_hash, body, list_of_receipts in zip(full, bodies, receipts, strict=True):
-            if isinstance(body, dict) and isinstance(list_of_receipts, list):
-                pairs = zip(body["transactions"], list_of_receipts, strict=True)
-                found[block_hash] = tuple(result_of(transaction, receipt) for transaction, receipt in pairs)
+        for block_hash, block in zip(part, answers, strict=True):
+            if isinstance(block, dict) and block["transactions"]:
+                found[block_hash] = _results_of_block(client, block_hash)
     return found
+
+
+def _results_of_block(client: NodeClient, block_hash: str) -> tuple[Result, ...]:
+    """One block in a request, because the answer for a full block has more than 10 MB."""
+    body, receipts = client.batch_outcomes(
+        [("eth_getBlockByHash", [block_hash, True]), ("eth_getBlockReceipts", [block_hash])]
+    )
+    if not isinstance(body, dict) or not isinstance(receipts, list):
+        return ()
+    pairs = zip(body["transactions"], receipts, strict=True)
+    return tuple(result_of(transaction, receipt) for transaction, receipt in pairs)
 
 
 def result_of(transaction: dict[str, Any], receipt: dict[str, Any]) -> Result:

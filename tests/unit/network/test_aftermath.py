@@ -120,6 +120,17 @@ def test_a_split_ends_with_what_each_side_lost():
     assert document["changed"][0]["after"]["succeeded"] is False
 
 
+def test_final_blocks_are_not_read_and_an_answer_has_the_transactions_of_one_block():
+    """Fifty full blocks are more than a node sends in one answer."""
+    done = {block: (f"tx-{block}", 100) for block in chain(("a", 6), ("b", 3))}
+    left = Told("n0", chain(("g", 2), ("a", 6)), finalized=5, done=done)
+    right = Told("n1", chain(("g", 2), ("b", 3)), done=done)
+    batches = []
+    right.batch_outcomes = lambda calls: batches.append(calls) or right.batch(calls)
+    assert sorted(watch([left, right]).results) == ["a4", "a5", "b0", "b1", "b2"]
+    assert max(sum(method == "eth_getBlockReceipts" for method, _ in calls) for calls in batches) == 1
+
+
 def test_waiting_for_finality_ends_with_what_is_known():
     left, right = Told("n0", ["g0", "a"]), Told("n1", ["g0", "b"])
     branches = watch([left, right])
