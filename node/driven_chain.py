@@ -87,8 +87,7 @@ class DrivenChain:
         self.store_block = chain.store_block
         self.above_finalized = chain.above_finalized
         self.header_by_hash = chain.header_by_hash
-        self.block_by_hash = chain.block_by_hash
-        self.block_by_number = chain.block_by_number
+        self.block_to_send = chain.block_to_send
         self.seal_of = chain.seal_of
         self.view_at = chain.view_at
         self.seconds_ahead = chain.seconds_ahead

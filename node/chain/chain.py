@@ -279,6 +279,11 @@ class Chain:
         block_hash = self.store.canonical_hash(number)
         return None if block_hash is None else self.store.block(block_hash)
 
+    def block_to_send(self, which: int | Hash32) -> Block | None:
+        """The canonical block at a height, or the stored one with a hash. It may be packed."""
+        block_hash = self.store.canonical_hash(which) if isinstance(which, int) else which
+        return None if block_hash is None else self.store.block_to_send(block_hash)
+
     def canonical_hash(self, number: int) -> Hash32 | None:
         """The canonical block hash at a height."""
         return self.store.canonical_hash(number)

@@ -136,9 +136,9 @@ class Ledger:
         raw = self._database.get(schema.decision(self.head.number))
         return [] if raw is None else [_read(raw)[:2]]
 
-    def block_by_hash(self, block_hash: bytes) -> Block | None:
-        """None: decisions have no branches, so peers ask for them by number."""
-        return None
+    def block_to_send(self, which: int | Hash32) -> Block | None:
+        """The decision with this number. None for a hash: decisions have no branches, so nobody asks for one."""
+        return self.block_by_number(which) if isinstance(which, int) else None
 
     def block_by_number(self, number: int) -> Block | None:
         """The decision with this number; the genesis block comes before the first one."""

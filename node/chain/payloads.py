@@ -146,7 +146,8 @@ class Payloads:
         began_ms = self._runtime.clock.monotonic_ms()
         try:
             with WarnWhileRunning(self._log, "a block is still executing", height=block.header.number):
-                gas = sum(tx.gas_limit for tx in block.transactions)
+                # Only small blocks on demand need the sum. Elsewhere the worker unpacks a packed block, not the loop.
+                gas = sum(tx.gas_limit for tx in block.transactions) if self._views.with_grounds else 0
                 candidate = await self.run_with_facts(gas, self._execute, block, parent, operations)
         except (InvalidBlock, InvalidTransaction) as refusal:
             return PayloadStatus(valid=False, reason=str(refusal.reason), facts=dict(refusal.facts))

@@ -17,7 +17,7 @@ from evmesh.node.primitives.bounded_cache import BoundedCache
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.storage import schema
 from evmesh.node.storage.database import Batch, Database
-from evmesh.node.types.blocks import Block, Header, decode_body, decode_header
+from evmesh.node.types.blocks import Block, Header, decode_body, decode_header, packed_block
 from evmesh.node.types.operations import MalformedOperations, Operation, decode_operations, encode_operations
 from evmesh.node.types.receipts import Receipt, decode_receipts, encode_receipts
 from evmesh.node.types.transactions import known_senders, restore_senders
@@ -98,6 +98,14 @@ class ChainStore:
                     raise CorruptDatabase(f"the senders of block 0x{block_hash.hex()} are damaged") from None
             self._blocks.put(block_hash, block)
         return block
+
+    def block_to_send(self, block_hash: bytes) -> Block | None:
+        """A stored block, packed unless it is cached. A peer that catches up then displaces nothing in the cache."""
+        block = self._blocks.get(block_hash)
+        if block is not None:
+            return block
+        header, raw = self.header(block_hash), self.database.get(schema.body(block_hash))
+        return None if header is None or raw is None else packed_block(header, raw)
 
     def receipts(self, block_hash: bytes) -> tuple[Receipt, ...] | None:
         """The receipts of a stored block."""

@@ -68,12 +68,8 @@ class ChainDoor(Protocol):
         """The header of a known block."""
         ...
 
-    def block_by_hash(self, block_hash: bytes) -> Block | None:
-        """A block of ``store_block``."""
-        ...
-
-    def block_by_number(self, number: int) -> Block | None:
-        """The decided block at a height."""
+    def block_to_send(self, which: int | Hash32) -> Block | None:
+        """The decided block at a height, or the block of ``store_block`` with a hash."""
         ...
 
     def seal_of(self, block_hash: bytes) -> bytes | None:

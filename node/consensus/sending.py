@@ -14,7 +14,7 @@ from evmesh.node.types.blocks import Block
 
 LARGE_TOPIC: Final = "consensus/proposal"
 SMALL_TOPIC: Final = "consensus/vote"
-STORED_BYTES_MAX: Final = 8 * 1024 * 1024
+STORED_BYTES_MAX: Final = 2 * 1024 * 1024
 """An answer to a status or request has stored blocks up to this size, or a single larger one."""
 
 
@@ -44,14 +44,14 @@ class Sender:
 
     def send_decided(self, effect: SendDecided) -> None:
         """Send canonical blocks. If not all fit, send the oldest, which the peer can add to its chain at once."""
-        blocks = map(self._chain.block_by_number, range(effect.first, effect.last + 1))
+        blocks = map(self._chain.block_to_send, range(effect.first, effect.last + 1))
         for message, payload in self._with_seals(blocks):
             if not self._send(NodeId(effect.peer), message, payload):
                 return
 
     def send_stored(self, effect: SendStored) -> None:
         """Send blocks of any branch. If not all fit, send the newest; the peer then asks for the missing parent."""
-        newest_first = list(self._with_seals(map(self._chain.block_by_hash, reversed(effect.hashes))))
+        newest_first = list(self._with_seals(map(self._chain.block_to_send, reversed(effect.hashes))))
         for message, payload in reversed(newest_first):
             self._send(NodeId(effect.peer), message, payload)
 

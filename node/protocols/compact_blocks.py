@@ -113,9 +113,11 @@ class CompactBlocks:
 
     def _send(self, message: ConsensusMessage, payload: bytes, only_to: NodeId | None) -> Collection[NodeId]:
         block = _block(message)
-        transactions = block.transactions
-        if not TRANSACTIONS_MIN <= len(transactions) <= TRANSACTIONS_MAX or block.number < self._chain.head.number:
+        if block.number < self._chain.head.number:
             return ()  # who lacks an older block probably lacks its transactions, too
+        transactions = block.transactions
+        if not TRANSACTIONS_MIN <= len(transactions) <= TRANSACTIONS_MAX:
+            return ()
         peers = [peer.node_id for peer in self._switch.peers() if peer.hello.get(COMPACT) == 1]
         if only_to is not None:
             peers = [only_to] if only_to in peers else []

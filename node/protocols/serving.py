@@ -17,7 +17,7 @@ from evmesh.node.primitives import rlp
 
 DECIDED: Final = "decided/1"
 BLOCKS_MAX: Final = 64
-ANSWER_BYTES_MAX: Final = 4 * 1024 * 1024
+ANSWER_BYTES_MAX: Final = 2 * 1024 * 1024
 """A block that would make the answer longer is left out, unless it is the first."""
 REQUEST_BYTES_MAX: Final = 32
 
@@ -72,7 +72,7 @@ class Serving:
         entries: list[bytes] = []
         room = ANSWER_BYTES_MAX
         for number in range(first, first + count):
-            block = self._chain.block_by_number(number)
+            block = self._chain.block_to_send(number)
             seal = self._chain.seal_of(block.hash) if block else None
             if block is None or seal is None:
                 break

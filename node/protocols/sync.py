@@ -191,6 +191,7 @@ class Sync:
                     break  # the validators change in this range, so the rest is requested again from there
                 if not has_its_body(block):
                     raise BadAnswer(f"the body of block {block.number} does not belong to its header")
+                block = block.packed()
                 entries.append(_Entry(block, self._seals.decided(block, seal)))
                 parent_hash = block.hash
         except (rlp.RLPError, InvalidBlock, InvalidTransaction, InvalidSeal, MalformedMessage) as error:

@@ -12,7 +12,7 @@ from dataclasses import KW_ONLY, field
 from enum import Enum
 from functools import cache
 from operator import attrgetter
-from typing import Annotated, Any, Final, get_type_hints
+from typing import TYPE_CHECKING, Annotated, Any, Final, get_type_hints
 
 from evmesh.node.crypto.hashes import EMPTY_LIST_KECCAK, EMPTY_TRIE_ROOT, keccak256
 from evmesh.node.primitives import rlp
@@ -219,9 +219,18 @@ def _withdrawals(encoded: bytes) -> tuple[Withdrawal, ...]:
     return () if encoded == rlp.EMPTY_LIST else tuple(map(_withdrawal_from_item, rlp.decode_list(encoded)))
 
 
+def _transactions(encoded: bytes) -> tuple[Transaction, ...]:
+    # Split the list without decoding the transactions, because most of them are known already.
+    return tuple(map(transactions.from_block_item, rlp.split_list(encoded, len(encoded))))
+
+
 @frozen
 class Block:
-    """A header and its body. ``withdrawals`` is None before Shanghai."""
+    """A header and its body. ``withdrawals`` is None before Shanghai.
+
+    Decoded transactions take five times the memory of their bytes. So a *packed* block keeps only the bytes, and
+    decodes them when ``transactions`` is first read. Encoding it decodes nothing.
+    """
 
     header: Header
     transactions: tuple[Transaction, ...]
@@ -264,9 +273,37 @@ class Block:
         """A copy that takes little memory, for those who only need the header and the rest of the body."""
         return Block(self.header, (), self.ommers, self.withdrawals)
 
+    def packed(self) -> Block:
+        """An equal block that is packed, for those who keep it until its turn comes."""
+        block = _pack(self.without_transactions(), self._body_items())
+        remember(block, "computed_root", self.computed_root)
+        return block
+
+    if not TYPE_CHECKING:  # the type checker would accept every misspelt attribute
+
+        def __getattr__(self, name: str) -> tuple[Transaction, ...]:
+            """Python calls this for a field that is not set: the transactions of a packed block."""
+            if name != "transactions":
+                raise AttributeError(f"a block has no attribute {name!r}")
+            remember(self, name, _transactions(rlp.split_list(self.encode_body(), _BLOCK_ITEMS_MAX)[0]))
+            return self.transactions
+
     def forget_encoding(self) -> None:
         """Free the memory of the encoded body, once the block is stored."""
+        _ = self.transactions  # a packed block would lose them
         remember(self, "_items", None)
+
+
+def _pack(without_transactions: Block, items: bytes) -> Block:
+    remember(without_transactions, "_items", items)
+    delattr(without_transactions, "transactions")
+    return without_transactions
+
+
+def packed_block(header: Header, data: bytes) -> Block:
+    """As ``decode_body``, but packed. Only for a node's own data: the transactions are unchecked. Raises RLPError."""
+    body = rlp.split_list(data, _BLOCK_ITEMS_MAX)
+    return _pack(block_from_parts(header, [rlp.EMPTY_LIST, *body[1:]]), b"".join(body))
 
 
 def decode_block(data: bytes) -> Block:
@@ -294,11 +331,9 @@ def block_from_parts(header: Header, body: list[bytes]) -> Block:
     """A block from a header and the encoded items of its body. Raises RLPError or InvalidTransaction."""
     if len(body) not in (2, 3):
         raise rlp.RLPError(f"body: {len(body)} items fit no fork")
-    # Split the list without decoding the transactions, because most of them are known already.
-    encoded_transactions = rlp.split_list(body[0], len(body[0]))
     return Block(
         header=header,
-        transactions=tuple(map(transactions.from_block_item, encoded_transactions)),
+        transactions=_transactions(body[0]),
         ommers=() if body[1] == rlp.EMPTY_LIST else tuple(map(header_from_item, rlp.decode_list(body[1]))),
         withdrawals=_withdrawals(body[2]) if len(body) == 3 else None,
     )

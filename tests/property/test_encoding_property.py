@@ -20,9 +20,11 @@ from evmesh.node.types.blocks import (
     decode_block,
     decode_body,
     decode_header,
+    packed_block,
 )
 from evmesh.node.types.invalid import InvalidBlock, InvalidTransaction
 from evmesh.node.types.transactions import ACCESS_LIST, BLOB, LEGACY, SET_CODE, Authorization, Transaction
+from tests.builders import is_packed
 
 u64 = st.integers(0, 2**64 - 1) | st.sampled_from([0, 127, 128, 255, 256])
 u256 = st.integers(0, 2**256 - 1) | st.sampled_from([0, 1, 127, 128])
@@ -120,6 +122,18 @@ def test_headers(header: Header) -> None:
 def test_blocks(block: Block) -> None:
     assert decode_block(block.encode()) == block
     assert decode_body(block.header, block.encode_body()) == block
+
+
+@settings(max_examples=50, deadline=None)
+@given(blocks)
+def test_a_packed_block_is_equal_and_is_encoded_without_decoding(block: Block) -> None:
+    for packed in (block.packed(), packed_block(block.header, block.encode_body())):
+        assert packed.encode() == block.encode()
+        assert is_packed(packed.packed())
+        assert not hasattr(packed, "transaction")
+        assert is_packed(packed)
+        packed.forget_encoding()
+        assert packed == block
 
 
 @settings(max_examples=150, deadline=None)

@@ -12,7 +12,11 @@ from evmesh.network.simulator.traffic import FEES, Traffic
 from evmesh.network.wallet import build
 from evmesh.node.consensus import sending
 from evmesh.node.consensus.engine import SendDecided, SendStored
+from evmesh.node.consensus.pos.exchange import WaitingBlocks
+from evmesh.node.consensus.pos.messages import decode
+from evmesh.node.types import transactions
 from evmesh.node.types.transactions import Transaction
+from tests.builders import is_packed
 
 TOPIC = "0x" + "42".rjust(64, "0")
 LOGGING = bytes.fromhex("60425f5fa100")
@@ -233,6 +237,26 @@ def test_nodes_meet_again_if_few_blocks_fit_into_an_answer(
         simulation.heal()
         assert simulation.run_until(lambda: min(_finalized(simulation)) > highest, 40_000)
         simulation.check_same_chains()
+
+
+def test_a_block_is_sent_without_decoding_and_waits_packed_for_its_parent(monkeypatch: pytest.MonkeyPatch) -> None:
+    with _simulation(1) as simulation:
+        simulation.start()
+        assert simulation.run_until_height(2)
+        node, tx = simulation.nodes["n0"], _send(simulation, "n0", 0, 0)
+        assert simulation.run_until_height(8)
+        block = node.chain.block_by_hash(node.chain.transaction_location(tx.hash)[0])
+        node.chain.store.forget(block.hash)
+        sent = []
+        monkeypatch.setattr(node.switch, "send", lambda peer, topic, payload: sent.append(payload))
+        with monkeypatch.context() as patch:
+            patch.setattr(transactions, "from_block_item", lambda item: pytest.fail("it decodes"))
+            node.driver.sender.send_stored(SendStored(b"peer", (block.hash,)))
+        waiting = WaitingBlocks()
+        waiting.add(decode(*sent), b"peer")
+        ((signed, _),) = waiting.children_of(block.header.parent_hash)
+        assert is_packed(signed.block)
+        assert signed.block.transactions == (tx,)
 
 
 @pytest.mark.parametrize(("room", "count"), [(1, 1), (10**6, 4)])

@@ -6,6 +6,7 @@ with decided blocks, and restarting from the consensus log.
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Final
 
 from evmesh.node.consensus.bft import head_start
@@ -176,7 +177,7 @@ class BftEngine:
         """Whether a message or claim (``decode_claim``) is worth verifying. Cheap, without side effects."""
         if self._machine is None:
             return Triage(False, "not started")
-        return triage_message(message, self._machine, self.evidence, self._past, self._survey)
+        return triage_message(message, self._machine, self.evidence, self._past, self._survey, self._decided_ahead)
 
     def inspect(self) -> dict[str, object]:
         """State for RPC, in JSON types."""
@@ -361,7 +362,7 @@ class BftEngine:
         if ahead == 0:
             self.machine.on_decided(decided)
         elif 0 < ahead <= DECIDED_AHEAD_MAX and certificate_has_quorum(decided.certificate, self.validators):
-            self._decided_ahead.setdefault(decided.block.number, decided)
+            self._decided_ahead.setdefault(decided.block.number, replace(decided, block=decided.block.packed()))
 
     # --- voting with a new log -------------------------------------------------------------------
 

@@ -6,7 +6,7 @@ against the current validators, too, but peers are not penalised for them.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from typing import Final
 
 from evmesh.node.consensus.bft.body import EVIDENCE_AGE_MAX
@@ -35,8 +35,12 @@ def triage_message(
     pool: EvidencePool,
     past: Mapping[int, VoteKeeper],
     survey: HeightSurvey | None = None,
+    decided_ahead: Container[int] = (),
 ) -> Triage:
-    """Whether a message or claim is wanted. ``past``: the votes of the last decided heights."""
+    """Whether a message or claim is wanted.
+
+    ``past``: the votes of the last decided heights. ``decided_ahead``: later heights whose blocks the node holds.
+    """
     # the most frequent kind first: this runs for every message of every peer
     if isinstance(message, Statement):
         return _statement(message, machine, past.get(message.height))
@@ -45,9 +49,9 @@ def triage_message(
     if isinstance(message, Proposal):
         return _statement(message.statement, machine)
     if isinstance(message, Certificate):
-        return _certificate(message, machine)
+        return _certificate(message, machine, decided_ahead)
     if isinstance(message, Decided | Polka):
-        return _certificate(message.certificate, machine)
+        return _certificate(message.certificate, machine, decided_ahead)
     if isinstance(message, Evidence):
         return _evidence(message, machine, pool)
     if isinstance(message, Standing):
@@ -89,7 +93,7 @@ def _is_certain(ahead: int, machine: RoundMachine) -> bool:
     return not machine.candidates.sets_change or (ahead == 0 and not machine.set_is_new)
 
 
-def _certificate(certificate: Certificate, machine: RoundMachine) -> Triage:
+def _certificate(certificate: Certificate, machine: RoundMachine, decided_ahead: Container[int]) -> Triage:
     decides = certificate.kind is Kind.PRECOMMIT
     ahead = certificate.height - machine.height
     if ahead < 0:
@@ -100,7 +104,7 @@ def _certificate(certificate: Certificate, machine: RoundMachine) -> Triage:
         return Triage(False, "polka of a round that is not above the valid round")
     if not certificate_has_quorum(certificate, machine.validators):
         return Triage(False, "certificate without a quorum", hostile=_is_certain(ahead, machine))
-    return WANTED
+    return _HELD if certificate.height in decided_ahead else WANTED
 
 
 def _evidence(evidence: Evidence, machine: RoundMachine, pool: EvidencePool) -> Triage:

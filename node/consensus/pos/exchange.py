@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable
+from dataclasses import replace
 from itertools import islice
 from typing import Final
 
@@ -58,7 +59,7 @@ class WaitingBlocks:
 
     def add(self, signed: SignedBlock, peer: bytes | None) -> None:
         """Add a block. If there are too many, drop the latest one of the proposer with the most blocks."""
-        self._blocks.setdefault(signed.block.hash, (signed, peer))
+        self._blocks.setdefault(signed.block.hash, (replace(signed, block=signed.block.packed()), peer))
         if len(self._blocks) > WAITING_MAX:
             counts = Counter(block.validator for block, _ in self._blocks.values())
             ranks = {root: (counts[block.validator], block.at_slot, root) for root, (block, _) in self._blocks.items()}

@@ -18,8 +18,9 @@ from evmesh.node.protocols.serving import (
     decode_request,
     encode_range,
 )
+from evmesh.node.types import transactions
 from evmesh.node.types.blocks import decode_block
-from tests.builders import FALSE_BODIES
+from tests.builders import FALSE_BODIES, is_packed, transfer
 from tests.driver_mesh import Cluster, MeshNode, virtually
 
 PEER = NodeId(b"\x55" * 32)
@@ -82,7 +83,7 @@ def test_serves_consecutive_blocks_until_the_head_or_the_size_bound():
         assert decode_answer(await serving.serve(PEER, encode_range(head + 50, 3)), 3) == []
 
         class Big:
-            def block_by_number(self, number):
+            def block_to_send(self, number):
                 return node.chain.block_by_number(2)
 
             def seal_of(self, block_hash):
@@ -90,6 +91,27 @@ def test_serves_consecutive_blocks_until_the_head_or_the_size_bound():
 
         assert len(decode_answer(await Serving(Big()).serve(PEER, encode_range(1, 9)), 9)) == 1
         await cluster.stop()
+
+    virtually(main())
+
+
+def test_stored_blocks_are_served_without_decoding_and_wait_packed(monkeypatch):
+    async def main():
+        cluster = await _network(2)
+        node = cluster.nodes[0]
+        tx = transfer(0, 0)
+        node.pool.add(tx, local=True)
+        await cluster.until(lambda: node.chain.transaction_location(tx.hash) is not None)
+        await cluster.stop()
+        block = node.chain.block_by_hash(node.chain.transaction_location(tx.hash)[0])
+        node.chain.store.forget(block.hash)
+        with monkeypatch.context() as patch:
+            patch.setattr(transactions, "from_block_item", lambda item: pytest.fail("it decodes"))
+            answer = await Serving(node.chain).serve(PEER, encode_range(block.number, 1))
+        (entry,) = node.sync._check(answer, block.number, 1, block.header.parent_hash)
+        assert is_packed(entry.block)
+        assert entry.message.block is entry.block
+        assert entry.block == block
 
     virtually(main())
 
