@@ -10,7 +10,8 @@ from collections.abc import Callable
 from typing import Final
 
 from evmesh.node.chain.store import ChainStore
-from evmesh.node.crypto.hashes import keccak256
+from evmesh.node.chain.transaction_index import stage_listed
+from evmesh.node.crypto.hashes import EMPTY_TRIE_ROOT, keccak256
 from evmesh.node.evm.spec import Spec
 from evmesh.node.execution.block import check_body, receipts_root
 from evmesh.node.primitives import rlp
@@ -72,7 +73,7 @@ class Adoption:
         self._store.database.write(batch, durable=False)
         self._expected_hash = block.header.parent_hash
         self.next_number -= 1
-        self._blocks.append(block)
+        self._blocks.append(block.without_transactions())  # all together can have more than a million
         return block.header
 
     def _check_receipts(self, block: Block, receipts: tuple[Receipt, ...]) -> None:
@@ -85,7 +86,8 @@ class Adoption:
         batch = Batch()
         for block in self._blocks:
             self._store.stage_canonical(batch, block)
-        self._store.transactions.stage(batch, self._blocks)  # the node opens a new Chain, which reads the backlog
+        # The node then opens a new Chain, which reads these blocks one at a time to index their transactions.
+        stage_listed(batch, [block.hash for block in self._blocks if block.header.transactions_root != EMPTY_TRIE_ROOT])
         for block_hash, seal in seals.items():
             self._store.stage_seal(batch, block_hash, seal)
         self._store.stage_state_from(batch, self._pivot.number)

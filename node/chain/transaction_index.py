@@ -7,7 +7,7 @@ entries share their pages. The database lists the blocks of the backlog, so that
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
 from evmesh.node.primitives import rlp
@@ -96,10 +96,15 @@ class TransactionIndex:
             if waiting:
                 waiting = _stage_part(batch, waiting, block.number % PARTS)
         if waiting.keys() != before.keys():
-            batch.entries[schema.mark("backlog")] = b"".join(waiting) or None
-            version = schema.VERSION_WITH_BACKLOG if waiting else schema.SCHEMA_VERSION
-            batch.put(schema.mark("schema"), rlp.encode_int(version))
+            stage_listed(batch, waiting)
         return Backlog(waiting)
+
+
+def stage_listed(batch: Batch, blocks: Collection[Hash32]) -> None:
+    """Store which blocks are in the backlog."""
+    batch.entries[schema.mark("backlog")] = b"".join(blocks) or None
+    version = schema.VERSION_WITH_BACKLOG if blocks else schema.SCHEMA_VERSION
+    batch.put(schema.mark("schema"), rlp.encode_int(version))
 
 
 def _part_of(transaction_hash: bytes) -> int:

@@ -46,9 +46,7 @@ def _keys(chain):
     return [key for key, _ in chain.store.database.iterate(b"")]
 
 
-@pytest.mark.parametrize("large", [2, 3], ids=["large blocks", "small blocks"])
-def test_nothing_is_the_chains_before_the_last_write(grown, monkeypatch, large):
-    monkeypatch.setattr(transaction_index, "LARGE", large)
+async def test_nothing_is_the_chains_before_the_last_write(grown):
     chain, rows = grown
     database = MemoryDatabase()
     _, adoption = _begun(chain, database)
@@ -70,6 +68,19 @@ def test_nothing_is_the_chains_before_the_last_write(grown, monkeypatch, large):
         assert block == chain.block_by_number(number)
         assert opened.receipts_of(block.hash) == chain.receipts_of(block.hash)
         assert opened.transaction_location(block.transactions[1].hash) == (block.hash, 1)
+    for _ in range(transaction_index.PARTS):
+        await advance(opened)
+    assert len(list(database.iterate(schema.TRANSACTION))) == 2 * BLOCKS
+    assert database.get(schema.mark("backlog")) is None
+
+
+def test_no_transactions_stay_in_memory(grown):
+    """The last 257 blocks can have more than a million."""
+    chain, rows = grown
+    _, adoption = _begun(chain)
+    for row in rows[:0:-1]:
+        adoption.take(*row)
+    assert [block.transactions for block in adoption._blocks] == [()] * BLOCKS
 
 
 def _one(key, value):

@@ -4,11 +4,13 @@ import asyncio
 
 import pytest
 
+from evmesh.node.consensus import sending
 from evmesh.node.consensus.bft.messages import Certificate
 from evmesh.node.consensus.bft.seals import decode_certificate
 from evmesh.node.p2p.identity import NodeId
 from evmesh.node.p2p.requests import RequestFailed, RequestRefused
 from evmesh.node.primitives import rlp
+from evmesh.node.protocols import serving
 from evmesh.node.protocols.serving import (
     ANSWER_BYTES_MAX,
     BLOCKS_MAX,
@@ -72,15 +74,15 @@ def test_serves_consecutive_blocks_until_the_head_or_the_size_bound():
     async def main():
         cluster = await _network(6)
         node = cluster.nodes[0]
-        serving = Serving(node.chain)
+        server = Serving(node.chain)
         head = node.head_number
-        pairs = decode_answer(await serving.serve(PEER, encode_range(2, BLOCKS_MAX)), BLOCKS_MAX)
+        pairs = decode_answer(await server.serve(PEER, encode_range(2, BLOCKS_MAX)), BLOCKS_MAX)
         assert [block for block, _ in pairs] == [
             node.chain.block_by_number(number).encode() for number in range(2, 2 + len(pairs))
         ]
         assert head <= len(pairs) + 1 <= node.head_number
         assert decode_certificate(pairs[0][1]).height == 2
-        assert decode_answer(await serving.serve(PEER, encode_range(head + 50, 3)), 3) == []
+        assert decode_answer(await server.serve(PEER, encode_range(head + 50, 3)), 3) == []
 
         class Big:
             def block_to_send(self, number):
@@ -191,6 +193,21 @@ def test_a_peer_that_answers_wrongly_is_left_for_another(kind, blamed):
         assert asked
         punished = {peer: None for peer, _, _ in late.switch.penalties}
         assert sorted(punished) == (sorted(asked) if blamed else [])
+        await cluster.stop()
+
+    virtually(main())
+
+
+def test_a_node_catches_up_if_an_answer_has_room_for_one_block(monkeypatch):
+    monkeypatch.setattr(sending, "STORED_BYTES_MAX", 1)
+    monkeypatch.setattr(serving, "ANSWER_BYTES_MAX", 1)
+
+    async def main():
+        cluster = await _network(60)
+        late = _late(cluster)
+        await late.start()
+        await cluster.until(lambda: late.head_number >= cluster.nodes[0].head_number, 20_000)
+        cluster.assert_agreement()
         await cluster.stop()
 
     virtually(main())
