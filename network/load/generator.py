@@ -210,7 +210,7 @@ class Generator:
         """Send transactions again if their node was unreachable after it accepted them, as wallets do."""
         for index, (shot, text) in list(self._waiting.items()):
             if is_included(shot.hash):
-                del self._waiting[index]
+                self._waiting.pop(index, None)  # _send may have removed it while this loop waited
                 continue
             own = self._clients[shot.node]
             if shot.acknowledged is None or own.away_at < shot.handed:

@@ -125,6 +125,31 @@ def test_what_a_dead_node_had_taken_goes_to_another():
     assert [shot.resent for shot in generator.shots] == [0, 1, 1]
 
 
+async def test_a_transaction_may_be_refused_while_others_are_sent_again():
+    second_came, sent_again = asyncio.Event(), asyncio.Event()
+
+    async def answer(method, params):
+        if decode(bytes.fromhex(params[0][2:])).nonce == 1:
+            second_came.set()
+            await sent_again.wait()
+            return ValueError("already known")
+        if client.away_at:
+            sent_again.set()
+            await sending
+        return "0x00"
+
+    async with StandIn(answer).serve() as client:
+        generator = Generator([client], SENDERS[:1], [("transfers", transfers())], 1337, Pace(4, 0.5))
+        sending = asyncio.create_task(generator.run())
+        await second_came.wait()
+        first, second = generator.shots
+        while first.acknowledged is None:
+            await asyncio.sleep(0.01)
+        client.away_at = first.acknowledged + 1
+        await generator.repeat_lost(lambda identity: identity == second.hash)
+    assert (first.resent, second.refusal) == (1, "already known")
+
+
 def test_a_watch_sees_blocks_replaced_and_final():
     def block(number, name, parent, *transactions):
         return {
