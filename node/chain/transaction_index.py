@@ -3,6 +3,7 @@
 Hashes are random, so in a large index each new entry changes another page of the database. Therefore the entries of a
 large block wait in a backlog. Each block writes one of PARTS ranges of hashes, for all blocks in the backlog, and these
 entries share their pages. The database lists the blocks of the backlog, so that a node that starts can rebuild it.
+Fast sync adds its blocks to this list, too.
 """
 
 from __future__ import annotations
