@@ -143,7 +143,7 @@ async def test_a_transaction_may_be_refused_while_others_are_sent_again():
         sending = asyncio.create_task(generator.run())
         await second_came.wait()
         first, second = generator.shots
-        while first.acknowledged is None:
+        while first.acknowledged is None:  # noqa: ASYNC110 (a shot has no event)
             await asyncio.sleep(0.01)
         client.away_at = first.acknowledged + 1
         await generator.repeat_lost(lambda identity: identity == second.hash)
