@@ -70,7 +70,9 @@ def test_a_payment_that_fails_the_second_time_is_named(pos):
     on_n0 = ("--gas", "100000", "--node", "n0", "--timeout", "90")
     gift = pos.json("call", "DemoToken.transfer", given, "10", "--from", "0", *on_n0)
     spent = pos.json("call", "DemoToken.transfer", nobody, "10", "--from", "1", *on_n0)
-    pos.json("send", "--from", "0", "--to", "3", "--nonce", str(nonce), "--node", "n1")
+    # final, or the heal could replace its block, too, and the gift could win the nonce after all
+    on_n1 = ("--node", "n1", "--wait", "finalized", "--timeout", "120")
+    pos.json("send", "--from", "0", "--to", "3", "--nonce", str(nonce), *on_n1)
     after = pos.json("heal", "--timeout", "120")["after"]
     assert {"hash": gift["hash"], "why": "nonce reused"} in after["gone"]
     ((changed),) = after["changed"]
