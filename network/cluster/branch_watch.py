@@ -135,7 +135,7 @@ def _results(client: NodeClient, blocks: Sequence[str]) -> dict[str, tuple[Resul
 
 
 def _results_of_block(client: NodeClient, block_hash: str) -> tuple[Result, ...]:
-    """One block in a request, because the answer for a full block has more than 10 MB."""
+    """Request one block at a time, because the answer for a single full block has several megabytes."""
     body, receipts = client.batch_outcomes(
         [("eth_getBlockByHash", [block_hash, True]), ("eth_getBlockReceipts", [block_hash])]
     )

@@ -73,7 +73,7 @@ class Adoption:
         self._store.database.write(batch, durable=False)
         self._expected_hash = block.header.parent_hash
         self.next_number -= 1
-        self._blocks.append(block.without_transactions())  # these blocks can have a million transactions
+        self._blocks.append(block.without_transactions())  # their transactions could take gigabytes
         return block.header
 
     def _check_receipts(self, block: Block, receipts: tuple[Receipt, ...]) -> None:

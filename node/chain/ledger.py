@@ -137,7 +137,7 @@ class Ledger:
         return [] if raw is None else [_read(raw)[:2]]
 
     def block_to_send(self, which: int | Hash32) -> Block | None:
-        """The decision with this number. None for a hash: decisions have no branches, so nobody asks for one."""
+        """The decision with this number. None for a hash: decisions have no branches, so peers ask by number."""
         return self.block_by_number(which) if isinstance(which, int) else None
 
     def block_by_number(self, number: int) -> Block | None:

@@ -146,7 +146,7 @@ class Payloads:
         began_ms = self._runtime.clock.monotonic_ms()
         try:
             with WarnWhileRunning(self._log, "a block is still executing", height=block.header.number):
-                # only with blocks on demand, because the sum would decode a packed block on the event loop
+                # Only blocks on demand need the sum. For others it would decode a packed block on the event loop.
                 gas = sum(tx.gas_limit for tx in block.transactions) if self._views.with_grounds else 0
                 candidate = await self.run_with_facts(gas, self._execute, block, parent, operations)
         except (InvalidBlock, InvalidTransaction) as refusal:

@@ -274,7 +274,7 @@ class Block:
         return Block(self.header, (), self.ommers, self.withdrawals)
 
     def packed(self) -> Block:
-        """An equal block that is packed, for those who keep it until its turn comes."""
+        """A packed copy, which takes less memory while the block waits to be executed."""
         block = _pack(self.without_transactions(), self._body_items())
         remember(block, "computed_root", self.computed_root)
         return block
