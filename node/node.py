@@ -353,7 +353,7 @@ class Node:
                 old_hash=old.hash,
                 height=header.number,
                 hash=header.hash,
-                transactions_undone=sum(len(block.transactions) for block in news.removed),
+                transactions_undone=sum(block.transaction_count for block in news.removed),
             )
         follow_head(self.pool, self.chain, news)
         if news.returned and self._journal is not None:

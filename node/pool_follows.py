@@ -27,8 +27,8 @@ def follow_head(pool: TxPool, chain: Chain, news: NewHead) -> None:
             gas_limit=chain.ground(header).fields.gas_limit or header.gas_limit,
             blob_base_fee=blob_base_fee,
         ),
-        included=(tx for block in news.added for tx in block.transactions),
-        reverted=() if news.returned else (tx for block in reversed(news.removed) for tx in block.transactions),
+        included=chain.transactions_of(news.added),
+        reverted=() if news.returned else chain.transactions_of(reversed(news.removed)),
         changed=news.changed,
         number=header.number,
     )

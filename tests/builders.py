@@ -140,15 +140,6 @@ def hash_of(text: str) -> Hash32:
     return keccak256(text.encode())
 
 
-def is_packed(block: Block) -> bool:
-    """Whether a block holds no decoded transactions."""
-    try:
-        object.__getattribute__(block, "transactions")
-    except AttributeError:
-        return True
-    return False
-
-
 FALSE_BODIES = {
     "a transaction more": lambda block: replace(block, transactions=(*block.transactions, transfer(1, 7))),
     "an ommer": lambda block: replace(block, ommers=(block.header,)),

@@ -6,6 +6,7 @@ A candidate keeps everything that its execution produced, so that no block is ex
 from __future__ import annotations
 
 from collections import OrderedDict
+from collections.abc import Callable
 from typing import Final
 
 from evmesh.node.primitives.frozen import frozen
@@ -60,10 +61,10 @@ class Candidates:
         """Drop a candidate that is now in the database."""
         self._by_hash.pop(block_hash, None)
 
-    def prune(self, finalized_number: int) -> None:
-        """Drop candidates up to the finalized height: they can no longer become head."""
+    def remove_if(self, unneeded: Callable[[Block], bool]) -> None:
+        """Drop the candidates whose blocks are ``unneeded``."""
         for block_hash, candidate in list(self._by_hash.items()):
-            if candidate.block.number <= finalized_number:
+            if unneeded(candidate.block):
                 del self._by_hash[block_hash]
 
     def node(self, node_hash: bytes) -> bytes | None:

@@ -7,7 +7,7 @@ Consensus calls ``new_payload``, ``build_payload`` and ``forkchoice_updated`` (t
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, ParamSpec, TypeVar
 
 from evmesh.node.chain.block_work import BlockWork
@@ -282,7 +282,13 @@ class Chain:
     def block_to_send(self, which: int | Hash32) -> Block | None:
         """The canonical block at a height, or the stored one with a hash. It may be packed."""
         block_hash = self.store.canonical_hash(which) if isinstance(which, int) else which
-        return None if block_hash is None else self.store.block_to_send(block_hash)
+        return None if block_hash is None else self.store.packed_block(block_hash)
+
+    def transactions_of(self, blocks: Iterable[Block]) -> Iterator[Transaction]:
+        """Yield the transactions of these blocks with their stored senders. Packed blocks stay packed."""
+        for block in blocks:
+            stored = self.store.block(block.hash) if block.is_packed else None
+            yield from (stored or block).transactions
 
     def canonical_hash(self, number: int) -> Hash32 | None:
         """The canonical block hash at a height."""

@@ -15,7 +15,10 @@ from evmesh.node.types.blocks import Block, Header
 
 @frozen
 class NewHead:
-    """The head moved. ``removed`` runs from the old head down, ``added`` from the fork point up; both may be empty."""
+    """The head moved. ``removed`` runs from the old head down, ``added`` from the fork point up; both may be empty.
+
+    The blocks of a reorganisation may be packed. ``Chain.transactions_of`` decodes them one at a time.
+    """
 
     header: Header
     added: tuple[Block, ...]

@@ -80,6 +80,8 @@ class Head:
         if candidate is not None:
             self._unfinalized.setdefault(block_hash, candidate.block.number)
             self._store.remember(candidate.block, candidate.receipts)
+            # This block may become head next. The other stored ones can be read back, so a long branch takes no memory.
+            self._candidates.remove_if(lambda block: block.hash != block_hash and block.hash in self._unfinalized)
 
     def _stage(self, batch: Batch, candidate: Candidate) -> None:
         self._store.stage_block(batch, candidate.block, candidate.receipts, candidate.operations, candidate.access_list)
@@ -90,7 +92,7 @@ class Head:
         finalized_hash = self.finalized.hash
         known = {finalized_hash: None}
         for block_hash in [finalized_hash, *self.unfinalized_above(self.finalized.number)]:
-            block = self._store.block(block_hash)
+            block = self._store.packed_block(block_hash)
             if block is None:
                 raise CorruptDatabase(f"stored block 0x{block_hash.hex()} has no body")
             if block_hash == finalized_hash or block.header.parent_hash in known:
@@ -178,7 +180,7 @@ class Head:
             self._unfinalized.pop(block_hash, None)
             if not is_canonical:
                 self._store.forget(block_hash)
-        self._candidates.prune(finalized.number)
+        self._candidates.remove_if(lambda block: block.number <= finalized.number)  # they can no longer become head
         if added or removed or step is not None:
             accounts = None if changed is None else tuple(changed)
             self._feed.publish(NewHead(head, tuple(added), tuple(removed), accounts, returned))
@@ -227,7 +229,7 @@ class Head:
                 header = self._known(cursor, "head or an ancestor of it")
                 if self._store.canonical_hash(header.number) == cursor:
                     break
-                stored = self._store.block(cursor)
+                stored = self._store.packed_block(cursor)
                 if stored is None:
                     raise ForkchoiceError(f"the body of 0x{cursor.hex()} is missing")
                 block = stored
@@ -243,7 +245,7 @@ class Head:
         removed: list[Block] = []
         for number in range(self.head.number, fork_number, -1):
             canonical = self._store.canonical_hash(number)
-            block_at = None if canonical is None else self._store.block(canonical)
+            block_at = None if canonical is None else self._store.packed_block(canonical)
             if canonical is None and fork_number < 0:
                 break  # below the first block
             if block_at is None:

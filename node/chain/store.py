@@ -99,8 +99,8 @@ class ChainStore:
             self._blocks.put(block_hash, block)
         return block
 
-    def block_to_send(self, block_hash: bytes) -> Block | None:
-        """A stored block, packed unless it is cached. A peer that catches up then displaces nothing in the cache."""
+    def packed_block(self, block_hash: bytes) -> Block | None:
+        """A stored block, packed unless it is cached. Reading many blocks this way displaces nothing in the cache."""
         block = self._blocks.get(block_hash)
         if block is not None:
             return block
@@ -349,7 +349,7 @@ class ChainStore:
     def restore_backlog(self) -> None:
         """Rebuild the backlog of the index of transactions. Raises CorruptDatabase."""
         for block_hash in self.transactions.listed():
-            block = self.block(block_hash)
+            block = self.packed_block(block_hash)
             if block is None:
                 raise CorruptDatabase(f"block 0x{block_hash.hex()}, whose transactions are not indexed yet, is missing")
             self.transactions.restore(block)

@@ -66,10 +66,9 @@ class TransactionIndex:
     def restore(self, block: Block) -> None:
         """Put the parts of a ``listed`` block that the database lacks into the backlog."""
         stored = self._database.get  # one batch writes a whole part, so its first entry stands for all
-        parts = {
-            part: entries for part, entries in _parts(block).items() if not stored(schema.transaction(entries[:32]))
-        }
-        self.backlog = Backlog({**self.backlog.blocks, block.hash: parts})
+        parts = _parts(block.transaction_hashes())
+        missing = {part: entries for part, entries in parts.items() if not stored(schema.transaction(entries[:32]))}
+        self.backlog = Backlog({**self.backlog.blocks, block.hash: missing})
 
     def location(self, transaction_hash: bytes) -> Location | None:
         """Where a canonical transaction is."""
@@ -85,15 +84,15 @@ class TransactionIndex:
         waiting = dict(before)
         for block in removed:
             waiting.pop(block.hash, None)
-            for tx in block.transactions:
-                batch.delete(schema.transaction(tx.hash))
+            for tx_hash in block.transaction_hashes():
+                batch.delete(schema.transaction(tx_hash))
         for block in added:
-            block_hash = block.hash
-            if self._use_backlog and len(block.transactions) >= LARGE:
-                waiting[block_hash] = _parts(block)
+            block_hash, hashes = block.hash, block.transaction_hashes()
+            if self._use_backlog and len(hashes) >= LARGE:
+                waiting[block_hash] = _parts(hashes)
             else:
-                for index, tx in enumerate(block.transactions):
-                    batch.entries[schema.TRANSACTION + tx.hash] = block_hash + index.to_bytes(4, "big")
+                for index, tx_hash in enumerate(hashes):
+                    batch.entries[schema.TRANSACTION + tx_hash] = block_hash + index.to_bytes(4, "big")
             if waiting:
                 waiting = _stage_part(batch, waiting, block.number % PARTS)
         if waiting.keys() != before.keys():
@@ -112,10 +111,9 @@ def _part_of(transaction_hash: bytes) -> int:
     return transaction_hash[0] * PARTS >> 8
 
 
-def _parts(block: Block) -> dict[int, bytes]:
+def _parts(hashes: Sequence[Hash32]) -> dict[int, bytes]:
     parts: dict[int, list[bytes]] = {}
-    for index, tx in enumerate(block.transactions):
-        tx_hash = tx.hash
+    for index, tx_hash in enumerate(hashes):
         parts.setdefault(_part_of(tx_hash), []).append(tx_hash + index.to_bytes(4, "big"))
     return {part: b"".join(entries) for part, entries in parts.items()}
 

@@ -68,7 +68,7 @@ def _register_event_metrics(metrics: Metrics, backend: Backend) -> None:
     def on_news(news: News) -> None:
         if isinstance(news, NewHead):
             blocks.add(len(news.added))
-            transactions.add(sum(len(block.transactions) for block in news.added))
+            transactions.add(sum(block.transaction_count for block in news.added))
             gas.add(sum(block.header.gas_used for block in news.added))
             if news.removed:
                 depths.observe(len(news.removed))

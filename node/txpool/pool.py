@@ -6,6 +6,7 @@ Limits: transactions and bytes in total, transactions and queued transactions pe
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import KW_ONLY
 from itertools import filterfalse
 
@@ -330,15 +331,12 @@ class TxPool:
         """
         included_senders: dict[Address, None] = {}
         included_hashes: dict[Hash32, None] = {}
-        included = list(included)
+        included_blobs: dict[Hash32, Sidecar | None] = {}
         for tx in included:
             included_senders[tx.sender] = None
             included_hashes[tx.hash] = None
-        # take these blobs out of the limbo first: keeping new ones there may drop the oldest
-        to_add_again = [(tx, self._limbo.take(tx.hash)) for tx in reverted if tx.hash not in included_hashes]
-        for tx in included:
             if tx.type == BLOB:
-                self._limbo.keep(tx.hash, self.sidecar(tx.hash), number)
+                included_blobs[tx.hash] = self.sidecar(tx.hash)
         rules_changed = self._spec is not spec
         gas_limit_fell = next_block.gas_limit < self._next.gas_limit
         self._view = view
@@ -357,12 +355,13 @@ class TxPool:
         if rules_changed or gas_limit_fell:
             self._drop_invalid(spec, rules_changed)
         self._drop_expired()
-        for tx, sidecar in to_add_again:
-            if tx.hash not in self._by_hash:
-                try:
-                    self.add(tx, local=False, sidecar=sidecar)
-                except PoolRejected:
-                    continue  # no longer valid on the new branch
+        for tx in reverted:
+            if tx.hash not in included_hashes:
+                with suppress(PoolRejected):  # it is in the pool already, has become invalid, or finds no room
+                    self.add(tx, local=False, sidecar=self._limbo.take(tx.hash))
+        # last, because keeping new blobs may drop the oldest, which the reverted transactions needed
+        for tx_hash, sidecar in included_blobs.items():
+            self._limbo.keep(tx_hash, sidecar, number)
 
     def drop(self, transaction_hash: Hash32 | None) -> None:
         """Drop one waiting transaction, or all: users of a development chain want that."""

@@ -229,7 +229,7 @@ class Block:
     """A header and its body. ``withdrawals`` is None before Shanghai.
 
     Decoded transactions take five times the memory of their bytes. So a *packed* block keeps only the bytes, and
-    decodes them when ``transactions`` is first read. Encoding it decodes nothing.
+    decodes them when ``transactions`` is first read. Encoding, counting and hashing them decodes nothing.
     """
 
     header: Header
@@ -250,6 +250,30 @@ class Block:
     def number(self) -> int:
         """The number of the block."""
         return self.header.number
+
+    @property
+    def is_packed(self) -> bool:
+        """Whether the block holds no decoded transactions."""
+        try:
+            object.__getattribute__(self, "transactions")
+        except AttributeError:
+            return True
+        return False
+
+    @property
+    def transaction_count(self) -> int:
+        """The number of transactions."""
+        return len(self._transaction_items() if self.is_packed else self.transactions)
+
+    def transaction_hashes(self) -> list[Hash32]:
+        """The hashes of the transactions, in their order."""
+        if self.is_packed:
+            return [keccak256(transactions.encoding_in(item)) for item in self._transaction_items()]
+        return [tx.hash for tx in self.transactions]
+
+    def _transaction_items(self) -> list[bytes]:
+        encoded = rlp.split_list(self.encode_body(), _BLOCK_ITEMS_MAX)[0]
+        return rlp.split_list(encoded, len(encoded))
 
     def _body_items(self) -> bytes:
         items = self._items
@@ -285,7 +309,7 @@ class Block:
             """Python calls this for a field that is not set: the transactions of a packed block."""
             if name != "transactions":
                 raise AttributeError(f"a block has no attribute {name!r}")
-            remember(self, name, _transactions(rlp.split_list(self.encode_body(), _BLOCK_ITEMS_MAX)[0]))
+            remember(self, name, tuple(map(transactions.from_block_item, self._transaction_items())))
             return self.transactions
 
     def forget_encoding(self) -> None:

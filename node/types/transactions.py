@@ -286,12 +286,17 @@ def from_block_item(item: bytes) -> Transaction:
 
     Raises InvalidTransaction, or RLPError if ``item`` is not valid RLP.
     """
+    return decode(encoding_in(item))
+
+
+def encoding_in(item: bytes) -> bytes:
+    """The transaction's canonical encoding in an item of a block. Raises the same errors as ``from_block_item``."""
     if item[:1] >= b"\xc0":
-        return decode(item)
+        return item
     raw = rlp.as_bytes(rlp.decode(item), "transaction")
     if raw[:1] >= b"\xc0":
         raise InvalidTransaction(TransactionReason.RLP_INVALID, problem="legacy transaction wrapped in a string")
-    return decode(raw)
+    return raw
 
 
 _CALL: Final = {"gasLimit": U64, "to": TARGET, "value": U256, "data": ANY}

@@ -24,7 +24,6 @@ from evmesh.node.types.blocks import (
 )
 from evmesh.node.types.invalid import InvalidBlock, InvalidTransaction
 from evmesh.node.types.transactions import ACCESS_LIST, BLOB, LEGACY, SET_CODE, Authorization, Transaction
-from tests.builders import is_packed
 
 u64 = st.integers(0, 2**64 - 1) | st.sampled_from([0, 127, 128, 255, 256])
 u256 = st.integers(0, 2**256 - 1) | st.sampled_from([0, 1, 127, 128])
@@ -129,9 +128,11 @@ def test_blocks(block: Block) -> None:
 def test_a_packed_block_is_equal_and_is_encoded_without_decoding(block: Block) -> None:
     for packed in (block.packed(), packed_block(block.header, block.encode_body())):
         assert packed.encode() == block.encode()
-        assert is_packed(packed.packed())
+        assert packed.packed().is_packed
         assert not hasattr(packed, "transaction")
-        assert is_packed(packed)
+        assert packed.transaction_hashes() == block.transaction_hashes() == [tx.hash for tx in block.transactions]
+        assert packed.transaction_count == block.transaction_count == len(block.transactions)
+        assert (packed.is_packed, block.is_packed) == (True, False)
         packed.forget_encoding()
         assert packed == block
 

@@ -16,7 +16,6 @@ from evmesh.node.consensus.pos.exchange import WaitingBlocks
 from evmesh.node.consensus.pos.messages import decode
 from evmesh.node.types import transactions
 from evmesh.node.types.transactions import Transaction
-from tests.builders import is_packed
 
 TOPIC = "0x" + "42".rjust(64, "0")
 LOGGING = bytes.fromhex("60425f5fa100")
@@ -255,7 +254,7 @@ def test_a_block_is_sent_without_decoding_and_waits_packed_for_its_parent(monkey
         waiting = WaitingBlocks()
         waiting.add(decode(*sent), b"peer")
         ((signed, _),) = waiting.children_of(block.header.parent_hash)
-        assert is_packed(signed.block)
+        assert signed.block.is_packed
         assert signed.block.transactions == (tx,)
 
 

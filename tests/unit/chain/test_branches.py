@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import weakref
 from dataclasses import replace
 
 import pytest
 
+from evmesh.node.chain import store
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.head import SIDE_KEPT, ForkchoiceError
 from evmesh.node.primitives.scalars import Address, Hash32
@@ -52,6 +54,20 @@ async def test_stored_branches_survive_a_restart_with_their_states_and_seals() -
     assert again.head == top.header
     assert again.transaction_location(right.transactions[0].hash) == (right.hash, 0)
     assert again.receipts_of(top.hash) is not None
+
+
+async def test_only_the_newest_block_of_a_stored_branch_stays_in_memory(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(store, "REMEMBERED_TRANSACTIONS_MAX", 0)
+    chain = make_chain()
+    genesis, tip = chain.head, chain.block_by_number(0)
+    assert tip is not None
+    sent = []
+    for sender in range(4):
+        tip = await _stored(chain, tip, sender)
+        sent.append((tip.transactions[0].hash, weakref.ref(tip.transactions[0])))
+    assert [held() is not None for _, held in sent] == [False, False, False, True]
+    await chain.forkchoice_updated(tip.hash, genesis.hash, genesis.hash, {})
+    assert all(chain.transaction_location(tx_hash) for tx_hash, _ in sent)
 
 
 async def test_finality_cuts_branches_off_and_forgets_them_later() -> None:

@@ -11,6 +11,7 @@ from evmesh.node.chain.transaction_index import PARTS
 from evmesh.node.primitives import rlp
 from evmesh.node.storage import schema
 from evmesh.node.storage.database import Batch, DatabaseFull, MemoryDatabase
+from evmesh.node.types import transactions
 from tests.builders import advance, build, finalize, make_chain, make_genesis, transfer
 
 
@@ -80,6 +81,17 @@ async def test_restarts_do_not_keep_a_block_in_the_backlog():
     for _ in range(PARTS - 1):
         await advance(make_chain(database))
     assert (written(database), layout(database)) == (locations([block]), 1)
+
+
+async def test_a_node_starts_without_decoding_transactions(monkeypatch):
+    chain = make_chain()
+    genesis = chain.head.hash
+    block = await build(chain, chain.head, *transfers(100))
+    await chain.forkchoice_updated(block.hash, genesis, genesis, {})
+    monkeypatch.setattr(transactions, "decode", lambda raw: pytest.fail("a transaction was decoded"))
+    again = make_chain(chain.store.database)
+    assert [stored.hash for stored, _ in again.above_finalized()] == [genesis, block.hash]
+    assert {tx.hash: again.transaction_location(tx.hash) for tx in block.transactions} == locations([block])
 
 
 async def test_a_write_that_fails_loses_no_entry(monkeypatch):

@@ -11,7 +11,6 @@ from evmesh.node.consensus.journal import Journal
 from evmesh.node.storage import schema
 from evmesh.node.storage.database import Batch
 from tests.bft_bench import Bench
-from tests.builders import is_packed
 
 
 def _decide(bench: Bench, payload: bytes = b"b") -> None:
@@ -175,7 +174,7 @@ def test_decided_blocks_that_come_in_a_batch_are_taken_in_order():
     bench = Bench()
     bench.hear(*reversed(batch[2:]))
     assert [bench.engine.triage(decided.certificate).wanted for decided in batch] == [True, True, False, False, False]
-    assert [is_packed(held.block) for held in bench.engine._decided_ahead.values()] == [True] * 3
+    assert [held.block.is_packed for held in bench.engine._decided_ahead.values()] == [True] * 3
     bench.hear(*reversed(batch[:2]))
     assert bench.engine.height == 6
     assert bench.head.hash == ahead.head.hash

@@ -22,7 +22,7 @@ from evmesh.node.protocols.serving import (
 )
 from evmesh.node.types import transactions
 from evmesh.node.types.blocks import decode_block
-from tests.builders import FALSE_BODIES, is_packed, transfer
+from tests.builders import FALSE_BODIES, transfer
 from tests.driver_mesh import Cluster, MeshNode, virtually
 
 PEER = NodeId(b"\x55" * 32)
@@ -111,7 +111,7 @@ def test_stored_blocks_are_served_without_decoding_and_wait_packed(monkeypatch):
             patch.setattr(transactions, "from_block_item", lambda item: pytest.fail("it decodes"))
             answer = await Serving(node.chain).serve(PEER, encode_range(block.number, 1))
         (entry,) = node.sync._check(answer, block.number, 1, block.header.parent_hash)
-        assert is_packed(entry.block)
+        assert entry.block.is_packed
         assert entry.message.block is entry.block
         assert entry.block == block
 

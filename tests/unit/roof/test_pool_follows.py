@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from evmesh.node.chain import store
 from evmesh.node.chain.feed import NewHead
 from evmesh.node.pool_follows import follow, follow_head
 from evmesh.node.txpool.pool import PoolConfig, TxPool
+from evmesh.node.types import transactions
 from tests.builders import CHAIN_ID, advance, build, make_chain, transfer
 
 
@@ -27,6 +29,27 @@ async def test_what_a_lost_branch_held_waits_again_unless_the_new_one_has_it() -
     await chain.forkchoice_updated(right.hash, base.hash, base.hash, {})
     assert {tx.hash for tx in pool.candidates()} == {first.hash, second.hash, other.hash}
     assert pool.status() == (3, 0)
+
+
+async def test_a_reorganisation_decodes_one_block_at_a_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(store, "CACHED_TRANSACTIONS", 10)
+    chain = make_chain()
+    genesis, tips = chain.head, []
+    for sender in (0, 1):
+        tip = genesis
+        for first in range(0, 100, 10):
+            tip = (await build(chain, tip, *(transfer(sender, first + count) for count in range(10)))).header
+            await chain.store_block(tip.hash, b"")
+        tips.append(tip.hash)
+    await chain.forkchoice_updated(tips[0], genesis.hash, genesis.hash, {})
+    chain, pool = make_chain(chain.store.database), TxPool(PoolConfig(slots_max=15), CHAIN_ID)
+    chain.feed.subscribe(lambda news: follow(pool, chain, news))
+    others, in_memory, decode = len(transactions._DECODED), [], transactions.decode
+    monkeypatch.setattr(transactions, "decode", lambda raw: in_memory.append(len(transactions._DECODED)) or decode(raw))
+    monkeypatch.setattr(transactions.Transaction, "_recovered", lambda tx: pytest.fail("the senders are stored"))
+    await chain.forkchoice_updated(tips[1], genesis.hash, genesis.hash, {})
+    assert [tx.hash for tx in pool.candidates()] == [transfer(0, nonce).hash for nonce in range(15)]
+    assert max(in_memory) - others <= 15 + 2 * 10, "the pool, a cached block and the next one"
 
 
 async def test_it_hears_what_is_final(monkeypatch: pytest.MonkeyPatch) -> None:
