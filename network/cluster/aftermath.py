@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import asdict
 from typing import Any, Final
 
@@ -18,6 +18,8 @@ AGAIN_POLL_SECONDS: Final = 1.0
 AGAIN_SECONDS: Final = 20.0
 """How long to wait until a transaction that returned to the pools is in a block again, to show its new result."""
 PENDING: Final = "pending again"
+LINES_MAX: Final = 10
+"""Transactions of one kind that get a line each. A split under load replaces thousands."""
 
 
 @frozen
@@ -84,8 +86,11 @@ class Aftermath:
 
     def transaction_lines(self) -> list[str]:
         """The lines about transactions."""
-        lines = [f"dropped: {transaction} ({why})" for transaction, why in self.gone]
-        return lines + [f"another result: {changed.hash} ({changed})" for changed in self.changed]
+        lines = []
+        for why in dict.fromkeys(why for _, why in self.gone):
+            dropped = [f"{transaction} ({why})" for transaction, reason in self.gone if reason == why]
+            lines += _first_lines("dropped", dropped, f"({why})")
+        return lines + _first_lines("another result", [f"{one.hash} ({one})" for one in self.changed], "transactions")
 
     def to_json(self) -> dict[str, Any]:
         """JSON values."""
@@ -96,6 +101,11 @@ class Aftermath:
         for entry, changed in zip(content["changed"], self.changed, strict=True):
             entry["what"] = str(changed)
         return content
+
+
+def _first_lines(label: str, items: list[str], kind: str) -> list[str]:
+    rest = [f"{len(items) - LINES_MAX:,} more {kind}; --json lists all"] if len(items) > LINES_MAX else []
+    return [f"{label}: {item}" for item in items[:LINES_MAX] + rest]
 
 
 def settled(branches: BranchWatch, timeout: float) -> Aftermath:
@@ -155,20 +165,32 @@ def _effects(result: Result) -> tuple[object, ...]:
 def _compared(client: NodeClient, results: Sequence[Result]) -> tuple[list[tuple[str, str]], list[Changed]]:
     """Transactions that are in no block, with the reason, and those whose result has changed."""
     gone, changed = [], []
-    for start in range(0, len(results), BATCH):
-        part = results[start : start + BATCH]
-        receipts = client.batch([("eth_getTransactionReceipt", [result.hash]) for result in part])
-        for before, receipt in zip(part, receipts, strict=True):
-            if receipt is None:
-                gone.append((before.hash, _why_gone(client, before)))
-                continue
-            after = result_of({"hash": before.hash, "from": before.sender, "nonce": hex(before.nonce)}, receipt)
-            if _effects(after) != _effects(before):
-                changed.append(Changed(before.hash, before, after))
-    return gone, changed
+    receipts = _answers(client, "eth_getTransactionReceipt", [[result.hash] for result in results])
+    for before, receipt in zip(results, receipts, strict=True):
+        if receipt is None:
+            gone.append(before)
+            continue
+        after = result_of({"hash": before.hash, "from": before.sender, "nonce": hex(before.nonce)}, receipt)
+        if _effects(after) != _effects(before):
+            changed.append(Changed(before.hash, before, after))
+    return _why_gone(client, gone), changed
 
 
-def _why_gone(client: NodeClient, result: Result) -> str:
-    if client.nonce(bytes.fromhex(result.sender[2:]), "latest") > result.nonce:
-        return "nonce reused"
-    return PENDING if client.call("eth_getTransactionByHash", result.hash) is not None else "in no pool"
+def _why_gone(client: NodeClient, gone: Sequence[Result]) -> list[tuple[str, str]]:
+    senders = list(dict.fromkeys(result.sender for result in gone))
+    counts = _answers(client, "eth_getTransactionCount", [[sender, "latest"] for sender in senders])
+    nonces = {sender: int(count, 16) for sender, count in zip(senders, counts, strict=True)}
+    found = _answers(client, "eth_getTransactionByHash", [[result.hash] for result in gone])
+    reasons = []
+    for result, tx in zip(gone, found, strict=True):
+        if tx is not None:  # also if a block has included it since its receipt was requested: the caller looks again
+            reasons.append((result.hash, PENDING))
+        else:
+            reasons.append((result.hash, "nonce reused" if nonces[result.sender] > result.nonce else "in no pool"))
+    return reasons
+
+
+def _answers(client: NodeClient, method: str, calls: Sequence[list[str]]) -> Iterator[Any]:
+    """Yield the result of the method for each list of parameters."""
+    for start in range(0, len(calls), BATCH):
+        yield from client.batch([(method, parameters) for parameters in calls[start : start + BATCH]])

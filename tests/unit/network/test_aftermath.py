@@ -33,9 +33,6 @@ class Told:
     def _block(self, number):
         return {"number": hex(number), "hash": self.hashes[number], "parentHash": self.hashes[number - 1]}
 
-    def nonce(self, address, tag):
-        return self.used
-
     def receipt_in(self, block):
         name, gas = self.done[block]
         return {"blockNumber": "0x5", "status": hex(gas != 7), "gasUsed": hex(gas), "logs": [], "transactionHash": name}
@@ -46,6 +43,8 @@ class Told:
             first, last = (int(one, 16) for one in parameters)
             assert last - first < MARKS_MAX
             return [self._block(number) for number in range(first, last + 1)]
+        if method == "eth_getTransactionCount":
+            return hex(self.used)
         if method == "eth_getBlockByNumber":
             return self._block(int(parameters[0], 16))
         if method == "eth_getBlockByHash":
@@ -111,13 +110,35 @@ def test_a_split_ends_with_what_each_side_lost():
     assert after.gone == (("tx-gone", "nonce reused"),)
     ((changed),) = after.changed
     assert (changed.hash, str(changed)) == ("tx-twice", "#5 to #5: succeeded, now fails, gas 100, now 7")
-    left.used, left.pooled = 0, {"tx-gone"}
+    left.pooled = {"tx-gone"}  # a block has just included it, so its own nonce is used
+    assert outcome(branches, 4, 1.5).gone == (("tx-gone", "pending again"),)
+    left.used = 0
     assert outcome(branches, 4, 1.5).gone == (("tx-gone", "pending again"),)
     left.pooled = set()
     document = outcome(branches, 4, 1.5).to_json()
     assert document["gone"] == [{"hash": "tx-gone", "why": "in no pool"}]
     assert document["losses"][0]["depth"] == 3
     assert document["changed"][0]["after"]["succeeded"] is False
+
+
+def test_many_transactions_are_counted_and_only_json_lists_them_all():
+    done = {f"a{count}": (f"tx{count}", 100) for count in range(300)}
+    left, right = Told("n0", chain(("g", 1), ("a", 300)), done=done), Told("n1", ["g0", "b"])
+    branches = watch([left, right])
+    left.done = {**done, **{f"b{count}": (f"tx{count}", 7) for count in range(25)}}
+    left.hashes, left.pooled = chain(("g", 1), ("b", 25)), {f"tx{count}" for count in range(100)}
+    branches.look()
+    batch, batched, before = left.batch, [], left.asked
+    left.batch = lambda calls: batched.append(len(calls)) or batch(calls)
+    after = outcome(branches, 25, 1.0)
+    assert left.asked - before == sum(batched), "no request for a single transaction"
+    assert [line for line in after.transaction_lines() if " more " in line] == [
+        "dropped: 65 more (pending again); --json lists all",
+        "dropped: 190 more (in no pool); --json lists all",
+        "another result: 15 more transactions; --json lists all",
+    ]
+    assert len(after.transaction_lines()) == 33
+    assert (len(after.to_json()["gone"]), len(after.to_json()["changed"])) == (275, 25)
 
 
 def test_final_blocks_are_not_read_and_an_answer_has_the_transactions_of_one_block():
