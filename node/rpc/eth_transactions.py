@@ -61,6 +61,8 @@ async def _add_after_block(api: Api, raw: bytes) -> str:
 
 async def send_encoded(api: Api, raw: bytes) -> str:
     """The same, with a check of the blobs. With blocks on demand, waits for the block."""
+    if api.backend.chain.work.holds_back(1):
+        await api.backend.chain.work.wait()
     tx, sidecar = decode_transaction(raw)
     unchecked = sidecar if tx.hash not in api.backend.pool else None
     if unchecked is not None and not await api.backend.runtime.workers.run(unchecked.holds):

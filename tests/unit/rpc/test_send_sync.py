@@ -30,16 +30,24 @@ async def test_a_timeout_names_the_hash_and_leaves_the_transaction(devnet: Devne
     assert tx.hash in devnet.pool
 
 
-async def test_a_flood_waits_for_the_work_on_a_block(devnet: Devnet, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("method", ["eth_sendRawTransaction", "eth_sendRawTransactionSync"])
+async def test_a_flood_waits_for_the_work_on_a_block(
+    devnet: Devnet, monkeypatch: pytest.MonkeyPatch, method: str
+) -> None:
     monkeypatch.setattr(block_work, "WAIT_SECONDS_MAX", 3600)
     monkeypatch.setattr(block_work, "PASSING", 0)
-    tx = devnet.signed()
+    tx, taken = devnet.signed(), asyncio.Event()
+    devnet.pool.on_added.append(lambda added, local: taken.set())
     async with devnet.chain.work:
-        waiting = asyncio.ensure_future(devnet.ask("eth_sendRawTransaction", "0x" + tx.encode().hex()))
-        await asyncio.sleep(0)
+        waiting = asyncio.ensure_future(devnet.ask(method, "0x" + tx.encode().hex()))
+        for _ in range(10):
+            await asyncio.sleep(0)
         assert await devnet.ask("txpool_status") == {"pending": "0x0", "queued": "0x0"}
-    assert await waiting == "0x" + tx.hash.hex()
+    await taken.wait()
     assert tx.hash in devnet.pool
+    await devnet.mine()
+    answer = await waiting
+    assert (answer["transactionHash"] if method.endswith("Sync") else answer) == "0x" + tx.hash.hex()
 
 
 @pytest.mark.parametrize("raw", ["0x", "0x02", "0xzz"])
