@@ -27,7 +27,8 @@ BLOCK_BYTES_MAX: Final = 64 * 2**20
 """The maximum size of a block. The protocol allows 8 MiB (EIP-7934); older blocks can be a little larger."""
 BATCH_BLOCKS: Final = 32
 """The number of blocks in a durable write. The chain can keep more executed blocks in memory."""
-BATCH_BYTES: Final = 8 * 2**20
+BATCH_BYTES: Final = 2**20
+"""Executed blocks take twenty times the memory of their bytes, until they are written."""
 
 Progress = Callable[[int], None]
 """Called with the number of each processed block."""
@@ -172,7 +173,7 @@ def export_blocks(
     Raises BadInput for a block that a chain file cannot contain.
     """
     for number in range(first, last + 1):
-        block = chain.block_by_number(number)
+        block = chain.block_to_send(number)
         if block is None:
             lowest = chain.blocks_from
             assert 0 < number < lowest, "canonical blocks up to the head are stored"
