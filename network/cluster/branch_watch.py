@@ -40,7 +40,7 @@ class BranchWatch:
         self.clients = clients
         self.fork = fork
         self.results: dict[str, tuple[Result, ...]] = {}
-        """The results by block, for all blocks that were canonical on a node, and not final there."""
+        """The results by block, for all blocks that were canonical on one node while they were final on none."""
         self._now: dict[str, dict[int, str]] = {client.name: {} for client in clients}
         self._left: dict[str, dict[int, str]] = {client.name: {} for client in clients}
 
@@ -49,18 +49,17 @@ class BranchWatch:
         answers = ask_all(self.clients, lambda client: (client.block_number("finalized"), self._chain(client)))
         chosen: dict[str, list[str]] = {}
         new: dict[str, None] = {}
-        for client, answer in zip(self.clients, answers, strict=True):
-            if not isinstance(answer, tuple):
-                continue
-            finalized, chain = answer
+        heard = [(one, answer) for one, answer in zip(self.clients, answers, strict=True) if isinstance(answer, tuple)]
+        final = {block for _, (finalized, chain) in heard for number, block in chain.items() if number <= finalized}
+        for client, (_, chain) in heard:
             before = self._now[client.name]
             replaced = {number: block for number, block in before.items() if chain.get(number, block) != block}
             if replaced and not self._left[client.name]:
                 # all later blocks are replaced, too, even if the new chain is shorter
                 self._left[client.name] = {number: block for number, block in before.items() if number >= min(replaced)}
             self._now[client.name] = chain
-            for number, block in chain.items():
-                if number > finalized and block not in self.results and block not in new:
+            for block in chain.values():
+                if block not in final and block not in self.results and block not in new:
                     new[block] = None
                     chosen.setdefault(client.name, []).append(block)
         for results in ask_all(self.clients, lambda client: _results(client, chosen.get(client.name, ()))):

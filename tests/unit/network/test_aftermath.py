@@ -152,6 +152,14 @@ def test_final_blocks_are_not_read_and_an_answer_has_the_transactions_of_one_blo
     assert max(sum(method == "eth_getBlockReceipts" for method, _ in calls) for calls in batches) == 1
 
 
+def test_blocks_that_are_final_on_another_node_are_not_read_from_one_that_catches_up():
+    behind, ahead = Told("n0", chain(("g", 2), ("b", 2))), Told("n1", chain(("g", 2), ("a", 6)), finalized=5)
+    branches = watch([behind, ahead])
+    behind.hashes = chain(("g", 2), ("a", 3))
+    branches.look()
+    assert sorted(branches.results) == ["a4", "a5", "b0", "b1"]
+
+
 def test_waiting_for_finality_ends_with_what_is_known():
     left, right = Told("n0", ["g0", "a"]), Told("n1", ["g0", "b"])
     branches = watch([left, right])
