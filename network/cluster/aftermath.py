@@ -148,7 +148,7 @@ def outcome(branches: BranchWatch, finalized: int, seconds: float) -> Aftermath:
     results = {
         result.hash: result for _, dropped in losses for block in dropped for result in branches.results.get(block, ())
     }
-    gone, changed = _compared(branches.clients[0], list(results.values()))
+    gone, changed = _compared(branches, list(results.values()))
     return Aftermath(
         tuple(Loss(tuple(names), fork, dropped) for (fork, dropped), names in losses.items()),
         tuple(gone),
@@ -162,16 +162,22 @@ def _effects(result: Result) -> tuple[object, ...]:
     return result.succeeded, result.gas_used, result.contract, result.logs
 
 
-def _compared(client: NodeClient, results: Sequence[Result]) -> tuple[list[tuple[str, str]], list[Changed]]:
+def _compared(branches: BranchWatch, results: Sequence[Result]) -> tuple[list[tuple[str, str]], list[Changed]]:
     """Transactions that are in no block, with the reason, and those whose result has changed."""
+    client = branches.clients[0]
+    present = branches.present(client.name)  # asking for all receipts would make the node decode blocks again and again
+    unknown = [result for result in results if result.hash not in present]
+    receipts = _answers(client, "eth_getTransactionReceipt", [[result.hash] for result in unknown])
+    for result, receipt in zip(unknown, receipts, strict=True):
+        if receipt is not None:
+            transaction = {"hash": result.hash, "from": result.sender, "nonce": hex(result.nonce)}
+            present[result.hash] = result_of(transaction, receipt)
     gone, changed = [], []
-    receipts = _answers(client, "eth_getTransactionReceipt", [[result.hash] for result in results])
-    for before, receipt in zip(results, receipts, strict=True):
-        if receipt is None:
+    for before in results:
+        after = present.get(before.hash)
+        if after is None:
             gone.append(before)
-            continue
-        after = result_of({"hash": before.hash, "from": before.sender, "nonce": hex(before.nonce)}, receipt)
-        if _effects(after) != _effects(before):
+        elif _effects(after) != _effects(before):
             changed.append(Changed(before.hash, before, after))
     return _why_gone(client, gone), changed
 

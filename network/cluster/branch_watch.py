@@ -71,6 +71,10 @@ class BranchWatch:
         now = self._now[name]
         return {number: block for number, block in sorted(self._left[name].items()) if now.get(number) != block}
 
+    def present(self, name: str) -> dict[str, Result]:
+        """The results in a node's present chain by transaction, as far as its blocks were read."""
+        return {result.hash: result for block in self._now[name].values() for result in self.results.get(block, ())}
+
     def _chain(self, client: NodeClient) -> dict[int, str]:
         known = self._now[client.name]
         head = client.block("latest")

@@ -141,6 +141,20 @@ def test_many_transactions_are_counted_and_only_json_lists_them_all():
     assert (len(after.to_json()["gone"]), len(after.to_json()["changed"])) == (275, 25)
 
 
+@pytest.mark.parametrize(("finalized", "asked"), [(0, []), (2, ["tx1"])])
+def test_a_receipt_is_only_requested_if_its_block_was_not_read(finalized, asked):
+    """For each receipt, a node may have to decode a whole block."""
+    done = {"a0": ("tx0", 100), "a1": ("tx1", 100), "b1": ("tx1", 7), "b2": ("tx0", 7)}
+    left, right = Told("n0", ["g0", "a0", "a1"], done=done), Told("n1", ["g0", "b0"])
+    branches = watch([left, right])
+    left.hashes, left.finalized = ["g0", "b0", "b1", "b2"], finalized
+    branches.look()
+    batch, calls = left.batch, []
+    left.batch = lambda some: calls.extend(some) or batch(some)
+    assert [changed.hash for changed in outcome(branches, 2, 1.0).changed] == ["tx0", "tx1"]
+    assert calls == [("eth_getTransactionReceipt", [tx]) for tx in asked]
+
+
 def test_final_blocks_are_not_read_and_an_answer_has_the_transactions_of_one_block():
     """Fifty full blocks are more than a node sends in one answer."""
     done = {block: (f"tx-{block}", 100) for block in chain(("a", 6), ("b", 3))}
