@@ -28,7 +28,7 @@ BLOCK_BYTES_MAX: Final = 64 * 2**20
 BATCH_BLOCKS: Final = 32
 """The number of blocks in a durable write. The chain can keep more executed blocks in memory."""
 BATCH_BYTES: Final = 2**20
-"""Executed blocks take twenty times the memory of their bytes, until they are written."""
+"""Small, because an executed block takes twenty times its size in memory until it is written."""
 
 Progress = Callable[[int], None]
 """Called with the number of each processed block."""

@@ -19,7 +19,7 @@ AGAIN_SECONDS: Final = 20.0
 """How long to wait until a transaction that returned to the pools is in a block again, to show its new result."""
 PENDING: Final = "pending again"
 LINES_MAX: Final = 10
-"""Transactions of one kind that get a line each. A split under load replaces thousands."""
+"""The report names at most so many transactions of each kind, because a split under load replaces thousands."""
 
 
 @frozen
@@ -189,7 +189,7 @@ def _why_gone(client: NodeClient, gone: Sequence[Result]) -> list[tuple[str, str
     found = _answers(client, "eth_getTransactionByHash", [[result.hash] for result in gone])
     reasons = []
     for result, tx in zip(gone, found, strict=True):
-        if tx is not None:  # also if a block has included it since its receipt was requested: the caller looks again
+        if tx is not None:  # it is in the pool, or has just got into a block; ``settled`` then looks again
             reasons.append((result.hash, PENDING))
         else:
             reasons.append((result.hash, "nonce reused" if nonces[result.sender] > result.nonce else "in no pool"))

@@ -40,7 +40,7 @@ class BranchWatch:
         self.clients = clients
         self.fork = fork
         self.results: dict[str, tuple[Result, ...]] = {}
-        """The results by block, for all blocks that were canonical on one node while they were final on none."""
+        """The results by block, for each block that ``look`` found on a node before it was final anywhere."""
         self._now: dict[str, dict[int, str]] = {client.name: {} for client in clients}
         self._left: dict[str, dict[int, str]] = {client.name: {} for client in clients}
 
@@ -72,7 +72,7 @@ class BranchWatch:
         return {number: block for number, block in sorted(self._left[name].items()) if now.get(number) != block}
 
     def present(self, name: str) -> dict[str, Result]:
-        """The results in a node's present chain by transaction, as far as its blocks were read."""
+        """Results by transaction hash, from the blocks of a node's present chain that ``look`` has read."""
         return {result.hash: result for block in self._now[name].values() for result in self.results.get(block, ())}
 
     def _chain(self, client: NodeClient) -> dict[int, str]:

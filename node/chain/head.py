@@ -80,7 +80,7 @@ class Head:
         if candidate is not None:
             self._unfinalized.setdefault(block_hash, candidate.block.number)
             self._store.remember(candidate.block, candidate.receipts)
-            # This block may become head next. The other stored ones can be read back, so a long branch takes no memory.
+            # Keep only this stored block in memory, as it may become head next. The database has the others.
             self._candidates.remove_if(lambda block: block.hash != block_hash and block.hash in self._unfinalized)
 
     def _stage(self, batch: Batch, candidate: Candidate) -> None:

@@ -229,7 +229,7 @@ class Block:
     """A header and its body. ``withdrawals`` is None before Shanghai.
 
     Decoded transactions take five times the memory of their bytes. So a *packed* block keeps only the bytes, and
-    decodes them when ``transactions`` is first read. Encoding, counting and hashing them decodes nothing.
+    decodes them when ``transactions`` is first read. It can encode, count and hash them without decoding.
     """
 
     header: Header
