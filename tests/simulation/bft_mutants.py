@@ -11,6 +11,7 @@ from evmesh.network.simulator.scenario import Scenario
 from evmesh.node.consensus.bft import candidates, core, round_machine, vote_keeper
 from evmesh.node.consensus.bft.candidates import Candidates
 from evmesh.node.consensus.bft.core import BftEngine
+from evmesh.node.consensus.bft.exchange import Exchange
 from evmesh.node.consensus.bft.messages import NONE, Kind, Polka, Statement
 from evmesh.node.consensus.bft.round_machine import RoundMachine, Step
 from evmesh.node.consensus.bft.settings import Timeouts
@@ -105,10 +106,8 @@ def _adopt_polka_as_lock(self: RoundMachine) -> bool:
     return _OFFERED(self)
 
 
-def _answer_without_polka(self: BftEngine, peer: bytes, status: Any) -> None:
-    before = len(self._out)
-    _ANSWER(self, peer, status)
-    self._out[before:] = [e for e in self._out[before:] if not isinstance(getattr(e, "message", None), Polka)]
+def _answer_without_polka(self: Exchange, *question: Any) -> list[Any]:
+    return [answer for answer in _ANSWER(self, *question) if not isinstance(answer.message, Polka)]
 
 
 def _journal_forgets(self: Journal, record: Any) -> None:
@@ -136,7 +135,7 @@ _DECIDE = RoundMachine._rule_decide
 _POLKA = RoundMachine._rule_polka
 _RESTORE = RoundMachine.restore
 _OFFERED = RoundMachine._rule_offered_polka
-_ANSWER = BftEngine._answer_same_height
+_ANSWER = Exchange._answer_same_height
 _PREVOTE = RoundMachine._prevote
 
 
@@ -243,10 +242,10 @@ MUTANTS = [
     ),
     Mutant(
         "no retransmission",
-        ((BftEngine, "_on_status", _always(None)),),
+        ((Exchange, "on_status", _always([])),),
         _run(FaultAction(0, "loss", (), {"share": 0.3}, 10_000)),
     ),
-    Mutant("no polka gossip", ((BftEngine, "_answer_same_height", _answer_without_polka),), scenarios.hidden_lock),
+    Mutant("no polka gossip", ((Exchange, "_answer_same_height", _answer_without_polka),), scenarios.hidden_lock),
     Mutant(
         "polka of others taken as lock",
         ((RoundMachine, "_rule_offered_polka", _adopt_polka_as_lock),),

@@ -151,7 +151,7 @@ def test_what_grows_without_bound_is_found(engine: str) -> None:
         simulation.run_for(2_000)
         held = simulation.nodes["n1"].driver.engine
         if engine == "bft":
-            held._peer_heights.update({bytes([one, 7]): 1 for one in range(256)})
+            held._exchange.peer_heights.update({bytes([one, 7]): 1 for one in range(256)})
         else:
             held._invalid.update({one.to_bytes(32, "big"): "" for one in range(600)})
         with pytest.raises(InvariantViolated) as found:

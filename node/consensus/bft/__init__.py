@@ -1,6 +1,7 @@
 """Accountable Tendermint, the rules R0..R10 of README.md beside this file.
 
-core           the engine: one height after the other, sync with peers, restart
+core           the engine: one height after the other, restart
+exchange       sends peers the messages that they lack
 round_machine  the rules of one height
 head_start     large blocks are proposed and executed before their height starts
 messages       proposals, votes, certificates, evidence and their encoding

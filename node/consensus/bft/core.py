@@ -1,7 +1,7 @@
 """The bft engine: a RoundMachine for each height, and everything between heights.
 
-That is: when a height starts, exchanging missed messages with peers (R9), limits for early messages (R10), catching up
-with decided blocks, and restarting from the consensus log.
+That is: when a height starts, limits for early messages (R10), catching up with decided blocks, and restarting from the
+consensus log.
 """
 
 from __future__ import annotations
@@ -11,12 +11,13 @@ from typing import Final
 
 from evmesh.node.consensus.bft import head_start
 from evmesh.node.consensus.bft.codec import signed_at
-from evmesh.node.consensus.bft.early import PEERS_MAX, EarlyMessages
+from evmesh.node.consensus.bft.early import EarlyMessages
 from evmesh.node.consensus.bft.evidence import conviction
 from evmesh.node.consensus.bft.evidence_pool import EvidencePool
+from evmesh.node.consensus.bft.exchange import AnswerLimit, Exchange
 from evmesh.node.consensus.bft.inspection import inspect_evidence, inspect_machine
 from evmesh.node.consensus.bft.messages import Decided, Evidence, Polka, Proposal, Statement, Status, decode
-from evmesh.node.consensus.bft.round_machine import RoundMachine, Step
+from evmesh.node.consensus.bft.round_machine import RoundMachine
 from evmesh.node.consensus.bft.seals import encode_seal
 from evmesh.node.consensus.bft.settings import BftSettings
 from evmesh.node.consensus.bft.standing import HeightSurvey, Inquiry, Standing
@@ -43,7 +44,6 @@ from evmesh.node.consensus.engine import (
     PoolHasWork,
     Publish,
     RecordEvidence,
-    SendDecided,
     SendTo,
     SetTimer,
     SignAndSend,
@@ -97,15 +97,12 @@ class BftEngine:
         self._execution_ms = 0
         """The longest time for executing or building a recent block. Each height reduces it by an eighth."""
         self._last_decided_wall_ms = 0
-        self._quiet_until_ms = 0
-        """Until then, peers may still be receiving or executing the newest proposal."""
         self._past: dict[int, VoteKeeper] = {}
         """Votes of the last decided heights, to detect conflicting votes that arrive late."""
         self._early = EarlyMessages()
         self._decided_ahead: dict[int, Decided] = {}
-        self._peer_heights: dict[bytes, int] = {}
-        self._answered_ms: dict[bytes, int] = {}
-        self._answered_inquiry_ms: dict[bytes, int] = {}
+        self._exchange = Exchange(settings.gossip_ms)
+        self._inquiry_limit = AnswerLimit(settings.gossip_ms)
 
     # --- Engine ----------------------------------------------------------------------------------
 
@@ -165,9 +162,8 @@ class BftEngine:
                 self._emit(SendTo(event.peer, evidence))
         elif isinstance(event, PeerDown):
             self._early.forget(event.peer)
-            self._peer_heights.pop(event.peer, None)
-            self._answered_ms.pop(event.peer, None)
-            self._answered_inquiry_ms.pop(event.peer, None)
+            self._exchange.on_peer_down(event.peer)
+            self._inquiry_limit.forget(event.peer)
 
     def _learn_set(self, block_hash: Hash32, validators: ValidatorSet | None) -> None:
         if validators is not None and self._sets_change:
@@ -298,7 +294,7 @@ class BftEngine:
         self._enter(decided.block.header)
         now_ms = self._at.monotonic_ms
         next_ms = max(now_ms, self._start_ms + self.settings.block_time_ms)
-        if self._peer_heights and max(self._peer_heights.values()) > self.height:
+        if max(self._exchange.peer_heights.values(), default=0) > self.height:
             # peers have decided this height already: wait for their block instead of proposing one
             next_ms = now_ms + self.settings.block_time_ms
         if not self.settings.on_demand:
@@ -321,7 +317,7 @@ class BftEngine:
             self._on_statement(peer, message)
         elif isinstance(message, Status):
             if peer is not None:
-                self._on_status(peer, message)
+                self._out += self._exchange.on_status(peer, message, self.machine)
         elif isinstance(message, Evidence):
             self._keep_evidence(message)
         elif isinstance(message, Decided):
@@ -341,8 +337,7 @@ class BftEngine:
         ahead = message.height - machine.height
         if ahead == 0:
             if isinstance(message, Proposal):
-                wait_ms = self.settings.gossip_ms // 4 + 2 * self._execution_ms
-                self._quiet_until_ms = self._at.monotonic_ms + wait_ms
+                self._exchange.on_proposal(self._at.monotonic_ms, self._execution_ms)
             if peer is None:
                 machine.on_own(message)
             elif message.round <= machine.round + ROUNDS_AHEAD_MAX:
@@ -384,7 +379,7 @@ class BftEngine:
             self._emit(SendTo(peer, self._survey.inquiry))
 
     def _on_inquiry(self, peer: bytes, inquiry: Inquiry) -> None:
-        if self._me is None or not self._may_answer(self._answered_inquiry_ms, peer):
+        if self._me is None or not self._inquiry_limit.take(peer, self._at.monotonic_ms):
             return
         asker, keepers = inquiry.validator, (self.machine.votes, *self._past.values())
         heard = any(votes.has_voted(asker) for votes in keepers)
@@ -420,11 +415,11 @@ class BftEngine:
         if isinstance(evidence, Evidence) and self.evidence.add(evidence):
             self._emit(Publish(evidence))
 
-    # --- R9: exchange of missed messages ---------------------------------------------------------
+    # --- timers and effects ----------------------------------------------------------------------
 
     def _on_timer(self, key: TimerKey) -> None:
         if key == _STATUS_TIMER:
-            self._emit(SendTo(None, self.machine.status()))
+            self._out += self._exchange.tell_status(None, self.machine)
             self._send_inquiry(None)
             self._emit(SetTimer(_STATUS_TIMER, self._gossip_delay()))
         elif key.kind == "look":
@@ -444,43 +439,6 @@ class BftEngine:
     def _gossip_delay(self) -> int:
         spread = max(1, self.settings.gossip_ms // 4)
         return self.settings.gossip_ms - spread // 2 + (self._next_random() >> 33) % spread
-
-    def _on_status(self, peer: bytes, status: Status) -> None:
-        if peer in self._peer_heights or len(self._peer_heights) < PEERS_MAX:
-            self._peer_heights[peer] = status.height
-        height = self.height
-        late = status.height in (height, height - 1) and self._at.monotonic_ms < self._quiet_until_ms
-        if late or not self._may_answer(self._answered_ms, peer):
-            return
-        if status.height < height:
-            last = min(height - 1, status.height + DECIDED_AHEAD_MAX - 1)
-            self._emit(SendDecided(peer, max(1, status.height), last))
-        elif status.height == height:
-            self._answer_same_height(peer, status)
-        else:
-            self._emit(SendTo(peer, self.machine.status()))
-
-    def _may_answer(self, answered_ms: dict[bytes, int], peer: bytes) -> bool:
-        """Whether to answer this peer now. Limits the answers to each peer and the number of peers."""
-        now_ms, wait_ms = self._at.monotonic_ms, self.settings.gossip_ms // 4
-        last_ms = answered_ms.get(peer)
-        if (last_ms is None and len(answered_ms) >= PEERS_MAX) or (last_ms is not None and now_ms - last_ms < wait_ms):
-            return False
-        answered_ms[peer] = now_ms
-        return True
-
-    def _answer_same_height(self, peer: bytes, status: Status) -> None:
-        machine = self.machine
-        if machine.valid_round > status.valid_round and machine.valid_block and machine.valid_polka:
-            evidence = machine.candidates.evidence(machine.valid_block.hash)
-            self._emit(SendTo(peer, Polka(machine.valid_block, machine.valid_polka, evidence)))
-        for round_number in dict.fromkeys((status.round, machine.round)):
-            if status.step == Step.PROPOSE or round_number != status.round:
-                for proposal in machine.candidates.proposals(round_number)[:1]:
-                    self._emit(SendTo(peer, proposal))
-            for message in machine.signed_in(round_number):
-                if isinstance(message, Statement):
-                    self._emit(SendTo(peer, message))
 
     def _emit(self, effect: Effect) -> None:
         if type(effect) is ExecutePayload:

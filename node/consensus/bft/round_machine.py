@@ -95,10 +95,11 @@ class RoundMachine:
         """The consensus body of the block that is being built."""
         self.signed: dict[tuple[int, int], Statement | Proposal] = {}
         """The messages that this node has signed at this height, by (round, kind)."""
+        self.certified: Decided | None = None
+        """A block that a peer has sent with its certificate. It is the decision once this node has executed it."""
         self.decision: Decided | None = None
         self._asked: dict[tuple[int, int], None] = {}
         self._offered_polka: Polka | None = None
-        self._certified: Decided | None = None
         self._once: dict[tuple[object, ...], None] = {}
         self._timers: dict[TimerKey, None] = {}
         self._build_request = 0
@@ -182,8 +183,8 @@ class RoundMachine:
         if certificate.kind is not Kind.PRECOMMIT or not certificate_has_quorum(certificate, self.validators):
             return
         self._count(certificate.statements())
-        if self._certified is None:
-            self._certified = decided
+        if self.certified is None:
+            self.certified = decided
             self.candidates.hold(decided.block, decided.evidence)
         self.evaluate()
 
@@ -372,8 +373,8 @@ class RoundMachine:
 
     def _rule_decide(self) -> bool:
         """R6, for any round of the height."""
-        if self._certified is not None and self._verdict_to_decide(self._certified.block.hash):
-            self.decision = self._certified
+        if self.certified is not None and self._verdict_to_decide(self.certified.block.hash):
+            self.decision = self.certified
             return True
         for round_number, block_hash in self.votes.decisions:
             if self._verdict_to_decide(block_hash):

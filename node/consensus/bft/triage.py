@@ -104,6 +104,8 @@ def _certificate(certificate: Certificate, machine: RoundMachine, decided_ahead:
         return Triage(False, "polka of a round that is not above the valid round")
     if not certificate_has_quorum(certificate, machine.validators):
         return Triage(False, "certificate without a quorum", hostile=_is_certain(ahead, machine))
+    if machine.certified is not None and machine.certified.block.hash == certificate.block_hash:
+        return _HELD
     return _HELD if certificate.height in decided_ahead else WANTED
 
 

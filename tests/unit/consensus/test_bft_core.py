@@ -1,12 +1,13 @@
 """Between heights: pace, anti-entropy, early messages, catch-up, boot, bounds."""
 
 import orjson
+import pytest
 
 from evmesh.node.consensus.bft.core import ROUNDS_AHEAD_MAX
 from evmesh.node.consensus.bft.early import EARLY_PER_PEER_MAX, EARLY_PROPOSALS_PER_PEER_MAX
 from evmesh.node.consensus.bft.messages import NONE, Decided, Evidence, Kind, Polka, Proposal, Statement, Status, decode
 from evmesh.node.consensus.bft.settings import Timeouts
-from evmesh.node.consensus.engine import LogRecord, PeerDown, PeerUp, Publish, SendDecided, TimerKey
+from evmesh.node.consensus.engine import LogRecord, PeerDown, PeerUp, Publish, SendDecided, TimerFired, TimerKey
 from evmesh.node.consensus.journal import Journal
 from evmesh.node.storage import schema
 from evmesh.node.storage.database import Batch
@@ -95,6 +96,24 @@ def test_a_peer_at_the_same_height_gets_my_votes_the_proposal_and_a_newer_polka(
 def test_a_higher_peer_is_told_where_i_am():
     bench = Bench()
     assert _answers(bench, Status(9, 0, 0, NONE)) == [bench.machine.status()]
+
+
+@pytest.mark.parametrize("valid", [True, False])
+def test_a_node_that_executes_a_decided_block_does_not_ask_for_it_again(valid):
+    bench = Bench()
+    bench.hold_executions = True
+    decided = bench.decided(0, bench.block(b"b", wrong_root=not valid))
+    bench.hear(decided)
+    bench.sent.clear()
+    assert not bench.engine.triage(bench.decided(0, decided.block, (0, 1, 2)).certificate).wanted
+    assert bench.engine.triage(bench.decided(0, bench.block(b"other")).certificate).wanted  # evidence
+    assert not _answers(bench, Status(9, 0, 0, NONE))
+    bench.handle(TimerFired(bench.moment(), TimerKey("status")))
+    assert not bench.sent
+
+    bench.handle(bench.executed(decided.block, ()))
+    bench.handle(TimerFired(bench.moment(), TimerKey("status")))
+    assert [status.height for _, status in bench.sent] == [2 if valid else 1]
 
 
 def test_answers_are_rate_limited_by_peer():

@@ -1,0 +1,85 @@
+"""R9: nodes tell each other their status, and answer a peer's status with the messages that it lacks."""
+
+from __future__ import annotations
+
+from evmesh.node.consensus.bft.early import PEERS_MAX
+from evmesh.node.consensus.bft.messages import Polka, Statement, Status
+from evmesh.node.consensus.bft.round_machine import RoundMachine, Step
+from evmesh.node.consensus.bft.triage import DECIDED_AHEAD_MAX
+from evmesh.node.consensus.engine import Effect, SendDecided, SendTo
+
+
+class AnswerLimit:
+    """Allows one answer to each peer in a quarter of ``gossip_ms``, and limits the number of peers."""
+
+    def __init__(self, gossip_ms: int) -> None:
+        self._pause_ms = gossip_ms // 4
+        self._answered_ms: dict[bytes, int] = {}
+
+    def take(self, peer: bytes, now_ms: int) -> bool:
+        """Whether the node may answer this peer now. If so, counts the answer."""
+        last_ms = self._answered_ms.get(peer)
+        allowed = len(self._answered_ms) < PEERS_MAX if last_ms is None else now_ms - last_ms >= self._pause_ms
+        if allowed:
+            self._answered_ms[peer] = now_ms
+        return allowed
+
+    def forget(self, peer: bytes) -> None:
+        """Remove a peer that has disconnected."""
+        self._answered_ms.pop(peer, None)
+
+
+class Exchange:
+    """Knows the heights of the peers, and decides what to send them."""
+
+    def __init__(self, gossip_ms: int) -> None:
+        self.peer_heights: dict[bytes, int] = {}
+        self._gossip_ms = gossip_ms
+        self._limit = AnswerLimit(gossip_ms)
+        self._quiet_until_ms = 0
+        """Until then, peers may still be receiving or executing the newest proposal."""
+
+    def on_proposal(self, now_ms: int, execution_ms: int) -> None:
+        """Note a proposal of the current height. ``execution_ms``: the time for executing a recent block."""
+        self._quiet_until_ms = now_ms + self._gossip_ms // 4 + 2 * execution_ms
+
+    def on_peer_down(self, peer: bytes) -> None:
+        """Remove a peer that has disconnected."""
+        self.peer_heights.pop(peer, None)
+        self._limit.forget(peer)
+
+    def tell_status(self, peer: bytes | None, machine: RoundMachine) -> list[Effect]:
+        """Send this node's status to one peer or to all, unless the node executes a block that a peer has decided.
+
+        Each peer would answer with that block and the next ones. A slow node would then spend its time on the copies.
+        """
+        certified = machine.certified
+        if certified is not None and machine.candidates.verdict(certified.block) is None:
+            return []
+        return [SendTo(peer, machine.status())]
+
+    def on_status(self, peer: bytes, status: Status, machine: RoundMachine) -> list[Effect]:
+        """Send a peer what it lacks. A peer that is ahead gets this node's status, so that it does the same."""
+        if peer in self.peer_heights or len(self.peer_heights) < PEERS_MAX:
+            self.peer_heights[peer] = status.height
+        height, now_ms = machine.height, machine.at.monotonic_ms
+        too_soon = status.height in (height, height - 1) and now_ms < self._quiet_until_ms
+        if too_soon or not self._limit.take(peer, now_ms):
+            return []
+        if status.height < height:
+            last = min(height - 1, status.height + DECIDED_AHEAD_MAX - 1)
+            return [SendDecided(peer, max(1, status.height), last)]
+        if status.height == height:
+            return self._answer_same_height(peer, status, machine)
+        return self.tell_status(peer, machine)
+
+    def _answer_same_height(self, peer: bytes, status: Status, machine: RoundMachine) -> list[Effect]:
+        answers: list[Effect] = []
+        if machine.valid_round > status.valid_round and machine.valid_block and machine.valid_polka:
+            evidence = machine.candidates.evidence(machine.valid_block.hash)
+            answers.append(SendTo(peer, Polka(machine.valid_block, machine.valid_polka, evidence)))
+        for round_number in dict.fromkeys((status.round, machine.round)):
+            if status.step == Step.PROPOSE or round_number != status.round:
+                answers += [SendTo(peer, proposal) for proposal in machine.candidates.proposals(round_number)[:1]]
+            answers += [SendTo(peer, own) for own in machine.signed_in(round_number) if isinstance(own, Statement)]
+        return answers
