@@ -198,7 +198,7 @@ class PosEngine:
             if self._delay.from_epoch:
                 self._emit(Note("new log: signing later", {"from_epoch": self._delay.from_epoch}, "warning"))
         self._tree = BlockTree(self.rules, anchor, state, slot)
-        self._exchange = Exchange(self._tree, self.pool)
+        self._exchange = Exchange(self._tree, self.pool, self._executing)
         for block, seal in event.blocks:
             if block.hash not in self._tree:
                 self._replay(block, seal)
@@ -236,7 +236,7 @@ class PosEngine:
         slot = self.rules.slot_at(self._at.wall_ms)
         self._emit(Note("clock set back", {"slots": tree.store.slot - slot}, "warning"))
         tree.store.slot = self._duty_slot = self._attested_slot = slot
-        self._exchange = Exchange(tree, self.pool)
+        self._exchange = Exchange(tree, self.pool, self._executing)
         self._set_slot_timers(slot)
 
     def _status(self) -> Status:
@@ -371,7 +371,7 @@ class PosEngine:
             return
         self._on_evidence(self.pool.add_vote(vote))
         self._count(vote)
-        if vote.head not in self.tree and vote.head not in self._executing:
+        if vote.head not in self.tree:
             self._emit(*self.exchange.ask_for(self.waiting.oldest_missing(vote.head), peer, tip=True))
 
     def _count(self, vote: Attestation) -> None:
@@ -413,7 +413,7 @@ class PosEngine:
             return
         if parent not in self.tree or signed.at_slot > slot or len(self._executing) >= EXECUTING_MAX:
             self.waiting.add(signed, peer)
-            if parent not in self.tree and parent not in self._executing:
+            if parent not in self.tree:
                 self._emit(*self.exchange.ask_for(self.waiting.oldest_missing(parent), peer))
             return
         if len(self.tree.blocks) >= TREE_MAX and parent != self.tree.store.head():

@@ -8,7 +8,7 @@ others.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from dataclasses import replace
 from itertools import islice
 from typing import Final
@@ -104,9 +104,11 @@ class WaitingBlocks:
 class Exchange:
     """Sends requests and answers, with limits per slot."""
 
-    def __init__(self, tree: BlockTree, pool: StatementPool) -> None:
+    def __init__(self, tree: BlockTree, pool: StatementPool, executing: Container[bytes]) -> None:
+        """``executing``: the roots of the blocks that are being executed, and so are not in the tree yet."""
         self._tree = tree
         self._pool = pool
+        self._executing = executing
         self._asked: dict[bytes, int] = {}
         self._answered: dict[bytes, tuple[int, int]] = {}
         self._heads: dict[bytes, bytes] = {}
@@ -136,11 +138,11 @@ class Exchange:
     # --- requests ----------------------------------------------------------------------------------
 
     def ask_for(self, root: bytes, peer: bytes | None, tip: bool = False) -> list[Effect]:
-        """Request a block, once per slot. ``tip``: a recent block, which a running range sync will reach anyway."""
+        """Request a missing block, once per slot. ``tip``: a recent one, which a running range sync reaches anyway."""
         slot = self._tree.store.slot
         if tip and self.ranges.runs:
             return []
-        if peer is None or root in self._tree or self._asked.get(root) == slot:
+        if peer is None or root in self._tree or root in self._executing or self._asked.get(root) == slot:
             return []
         self._asked.pop(root, None)
         self._asked[root] = slot

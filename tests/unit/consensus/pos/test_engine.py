@@ -405,3 +405,22 @@ def test_a_peer_gets_only_the_ancestors_that_it_lacks() -> None:
     assert answer(chain[2], chain[0]) == [chain[1], chain[0]]
     assert answer(chain[0], chain[3]) == [chain[3]], "it may have lost the block"
     assert answer(b"\x07" * 32, chain[0]) == chain[-2::-1]
+
+
+def test_a_node_does_not_ask_for_a_block_that_it_executes() -> None:
+    net = Net(rules(4, 8), shared_keys(rules(4, 8), 4)).start()
+    net.run(5)
+    ahead, peer = net.nodes[0].engine, net.nodes[0].peer
+    first, second, third = [node.signed for node in ahead.tree.chain(ahead.tree.store.head())][-2:-5:-1]
+    engine = PosEngine(net.rules, [])
+    engine.handle(Started(net.at, GENESIS.header, finalized=GENESIS.header))
+
+    def asked(message) -> list[bytes]:
+        sent = [getattr(effect, "message", None) for effect in engine.handle(MessageReceived(net.at, peer, message))]
+        return [root for request in sent if isinstance(request, GetBlocksByRoot) for root in request.roots]
+
+    assert asked(first) == asked(second) == []
+    assert engine.inspect()["executing"] == 1
+    assert asked(third) == []
+    assert asked(replace(ahead.exchange.status(), head=third.block.hash, finalized_number=0)) == []
+    assert asked(ahead.exchange.status()) == [ahead.tree.store.head()]
