@@ -13,7 +13,7 @@ import asyncio
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Coroutine
 from email.utils import formatdate
-from typing import Any, Final, cast
+from typing import Any, Final, NamedTuple, cast
 
 from evmesh.node.rpc.dispatch import Dispatcher
 from evmesh.node.rpc.host_check import AccessPolicy
@@ -46,31 +46,40 @@ _PLAIN: Final = frozenset(
 """Headers that do not affect the response."""
 
 
+class Head(NamedTuple):
+    """What the header section of a request says."""
+
+    body_bytes: int
+    is_last: bool
+    """Whether the client wants the connection closed after the response."""
+
+
 class HeaderCache:
-    """Parses the header section of requests and caches the body length that each one announces."""
+    """Parses the header section of requests and caches the result."""
 
     def __init__(self, policy: AccessPolicy, body_bytes_max: int) -> None:
         self._policy = policy
         self._body_bytes_max = body_bytes_max
-        self._known: OrderedDict[bytes, int] = OrderedDict()
+        self._known: OrderedDict[bytes, Head] = OrderedDict()
 
-    def length(self, head: bytes) -> int | None:
-        """The length of the body after ``head`` (all before the empty line). None: aiohttp must handle the request."""
+    def read(self, head: bytes) -> Head | None:
+        """Parse ``head``, which is all before the empty line. None: aiohttp must handle the request."""
         known = self._known.get(head)
         if known is not None:
             return known
-        length = self._parse(head)
-        if length is not None:
-            self._known[head] = length
+        parsed = self._parse(head)
+        if parsed is not None:
+            self._known[head] = parsed
             if len(self._known) > HEADS_KEPT:
                 self._known.popitem(last=False)
-        return length
+        return parsed
 
-    def _parse(self, head: bytes) -> int | None:
+    def _parse(self, head: bytes) -> Head | None:
         if b"\0" in head or head.count(b"\n") != head.count(b"\r\n") or head.count(b"\r") != head.count(b"\r\n"):
             return None
         length: int | None = None
         host: bytes | None = None
+        is_last = False
         for line in head.split(b"\r\n")[1:]:
             name, colon, value = line.partition(b":")
             if not colon or not name or not _NAME.issuperset(name):
@@ -85,13 +94,14 @@ class HeaderCache:
                     return None
                 host = value
             elif name == b"connection":
-                if value.lower() != b"keep-alive":
+                if value.lower() not in (b"keep-alive", b"close"):
                     return None
+                is_last |= value.lower() == b"close"
             elif name not in _PLAIN:
                 return None
         if length is None or length > self._body_bytes_max or not host or not host.isascii():
             return None
-        return length if self._policy.host_allowed(host.decode()) else None
+        return Head(length, is_last) if self._policy.host_allowed(host.decode()) else None
 
 
 class HttpPort:
@@ -295,11 +305,11 @@ class HttpConnection(asyncio.Protocol):
             if len(received) >= HEAD_BYTES_MAX or not _may_begin(received):
                 self._hand_over(transport)
             return None
-        length = self._headers.length(bytes(received[:end])) if received.startswith(_START) else None
-        if length is None:
+        head = self._headers.read(bytes(received[:end])) if received.startswith(_START) else None
+        if head is None:
             self._hand_over(transport)
             return None
-        begin, stop = end + len(_END), end + len(_END) + length
+        begin, stop = end + len(_END), end + len(_END) + head.body_bytes
         if len(received) < stop:
             return None
         if not self._port.enter():
@@ -307,6 +317,7 @@ class HttpConnection(asyncio.Protocol):
             return None
         body = bytes(received[begin:stop])
         del received[:stop]
+        self._closing = head.is_last
         return body
 
     def _hand_over(self, transport: asyncio.Transport) -> None:
@@ -348,8 +359,8 @@ class HttpConnection(asyncio.Protocol):
         if transport is None:
             return
         transport.write(
-            b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nDate: %b\r\nContent-Length: %d\r\n\r\n%b"
-            % (self._port.date(), len(body), body)
+            b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nDate: %b\r\nContent-Length: %d\r\n%b\r\n%b"
+            % (self._port.date(), len(body), b"Connection: close\r\n" if self._closing else b"", body)
         )
         if self._closing:
             transport.close()

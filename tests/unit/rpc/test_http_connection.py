@@ -94,6 +94,20 @@ async def test_a_plain_request_and_the_next(port: Any) -> None:
     assert port._port._requests == 0
 
 
+@pytest.mark.parametrize("method", ["eth_chainId", "eth_estimateGas"])  # answered at once, and later
+async def test_the_last_request_of_a_connection(port: Any, rpc: Any, method: str) -> None:
+    """Python's urllib asks to close the connection after each request."""
+    params = [] if method == "eth_chainId" else [{"to": "0x" + rpc.OTHER.hex()}]
+    call = orjson.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params})
+    wire = await Wire.to(port)
+    assert b"connection" not in (await wire.ask(post(call)))[1]
+    status, headers, body = await wire.ask(post(call, b"Connection: Close") + post(call))
+    assert (status, headers[b"connection"]) == (200, b"close")
+    assert "result" in orjson.loads(body)
+    assert await wire.ended()
+    assert port._web is None, "aiohttp was not needed"
+
+
 async def test_bytes_in_any_pieces(port: Any) -> None:
     wire = await Wire.to(port)
     raw = post()
@@ -129,7 +143,7 @@ async def test_many_at_once_are_answered_in_order(port: Any, rpc: Any) -> None:
         (post(start=b"nonsense"), 400),
         (post(host=b"evil.example"), 403),
         (post(CALL, b"Origin: https://evil.example"), 200),
-        (post(CALL, b"Connection: close"), 200),
+        (post(CALL, b"Connection: close, TE"), 200),
         (post(CALL, b"X-Something: else"), 200),
         (post(CALL, b"Content-Length: 1"), 400),
         (post(CALL, b"Host: localhost"), 400),
@@ -161,16 +175,16 @@ async def test_the_unusual_is_answered_by_aiohttp(port: Any, raw: bytes, status:
 
 async def test_a_line_feed_alone_ends_no_header(port: Any) -> None:
     heads = HeaderCache(AccessPolicy([], []), 100)
-    assert heads.length(b"POST / HTTP/1.1\r\nHost: x.example\r\nContent-Length: 2") is None  # not a host that may come
-    assert heads.length(b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2") == 2
-    assert heads.length(b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 101") is None
-    assert heads.length(b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: +2") is None
-    assert heads.length(b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length:") is None
-    assert heads.length(b"POST / HTTP/1.1\r\nHost: localhost") is None
-    assert heads.length(b"POST / HTTP/1.1\r\nContent-Length: 2") is None
-    assert heads.length(b"POST / HTTP/1.1\r\nHost: localhost\nContent-Length: 2\r\nContent-Length: 2") is None
+    assert heads.read(b"POST / HTTP/1.1\r\nHost: x.example\r\nContent-Length: 2") is None  # not a host that may come
+    assert heads.read(b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2") == (2, False)
+    assert heads.read(b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 101") is None
+    assert heads.read(b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: +2") is None
+    assert heads.read(b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length:") is None
+    assert heads.read(b"POST / HTTP/1.1\r\nHost: localhost") is None
+    assert heads.read(b"POST / HTTP/1.1\r\nContent-Length: 2") is None
+    assert heads.read(b"POST / HTTP/1.1\r\nHost: localhost\nContent-Length: 2\r\nContent-Length: 2") is None
     for number in range(2 * HEADS_KEPT):
-        assert heads.length(b"POST / HTTP/1.1\r\nHost: localhost\r\nUser-Agent: %d\r\nContent-Length: 2" % number) == 2
+        assert heads.read(b"POST / HTTP/1.1\r\nHost: localhost\r\nUser-Agent: %d\r\nContent-Length: 2" % number)
     assert len(heads._known) == HEADS_KEPT
 
 
