@@ -142,7 +142,7 @@ class Node:
             mark_new_keys(database)
         self.driver = self._build_consensus(genesis, keys)
         self.driver.engine = wrap_engine(self.driver.engine)
-        self._transactions.block_due_ms = lambda: self.driver.block_due_ms
+        self._transactions.block_due_ms = (lambda: self.driver.block_due_ms) if ledger is None else ledger.block_due_ms
         alone = genesis.consensus.facts.alone
         self._compact = None if alone else CompactBlocks(self.decided, self.pool, self.switch, self.driver, runtime)
         self.chain.feed.subscribe(self._on_head, NewHead)

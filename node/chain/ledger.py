@@ -189,6 +189,11 @@ class Ledger:
         """Whether there is something to decide."""
         return bool(self.queue) or (transactions and bool(self.position.settings.automine))
 
+    def block_due_ms(self) -> int | None:
+        """When the next block is due, on the monotonic clock. None unless blocks come only at intervals."""
+        settings = self.position.settings
+        return None if settings.automine or settings.interval_ms is None else self._block_ms + settings.interval_ms
+
     def is_at_snapshot(self, number: int) -> bool:
         """Whether there is a snapshot with this number, and nothing has changed since."""
         then = replace(self.position, settings=replace(self.position.settings, snapshots=number))

@@ -66,6 +66,9 @@ STAMP_BYTES: Final = 8
 HASHES_MAX: Final = 1024
 WANTED_MAX: Final = 256
 LATE_MS: Final = 500
+HURRIED_BETWEEN_MS: Final = 2
+HURRIED_LATE_MS: Final = 100
+"""In place of BETWEEN_MS and LATE_MS, if a block can come at any time: clients may be waiting for it."""
 REPEAT_MS: Final = 10_000
 REPEAT_MAX: Final = 512
 """So many of the oldest transactions in the pool are announced again and again, in case a message was lost."""
@@ -110,19 +113,18 @@ class TransactionExchange:
     ) -> None:
         """``decided``: the number of the latest decision, on a chain with blocks on demand.
 
-        There blocks wait for transactions, so these do not wait to travel together. Users also go back to an earlier
-        point and drop transactions. What was refused or dropped may come again at once, but not from a node that still
-        has the transactions from before: therefore batches begin with the number of the sender's latest decision.
+        There users go back to an earlier point and drop transactions. What was refused or dropped may come again at
+        once, but not from a node that still has the transactions from before: therefore batches begin with the number
+        of the sender's latest decision.
         """
         on_demand = decided is not None
         self._decided = decided
         self._block_work = block_work or BlockWork()
         self._undone_by = 0
-        self._window_ms, self._late_ms = (0, 100) if on_demand else (WINDOW_MS, LATE_MS)
-        self._between_ms = 2 if on_demand else BETWEEN_MS
+        self._window_ms = 0 if on_demand else WINDOW_MS
         self._repeat_ms, self._seen_kept_ms = (500, 0) if on_demand else (REPEAT_MS, SEEN_MS)
-        self.block_due_ms: Callable[[], int] = lambda: 0
-        """When the next block is due, on the monotonic clock."""
+        self.block_due_ms: Callable[[], int | None] = lambda: None if on_demand else 0
+        """When the next block is due, on the monotonic clock. None: at any time, so that transactions must hurry."""
         self._pool = pool
         self._switch = switch
         self._runtime = runtime
@@ -202,12 +204,13 @@ class TransactionExchange:
 
     async def _send_loop(self) -> None:
         clock = self._runtime.clock
-        next_ms = 0
+        sent_ms = clock.monotonic_ms() - BETWEEN_MS
         while True:
             await self._work.wait()
             now_ms, due_ms = clock.monotonic_ms(), self.block_due_ms()
-            if now_ms < due_ms:
-                next_ms = min(next_ms, due_ms - self._between_ms)
+            next_ms = sent_ms + (HURRIED_BETWEEN_MS if due_ms is None else BETWEEN_MS)
+            if due_ms is not None and now_ms < due_ms:
+                next_ms = min(next_ms, due_ms - BETWEEN_MS)
             pause_ms = max(self._window_ms, next_ms - now_ms)
             if pause_ms:
                 try:
@@ -217,7 +220,7 @@ class TransactionExchange:
                     pass
             self._work.clear()
             self._full.clear()
-            next_ms = clock.monotonic_ms() + self._between_ms
+            sent_ms = clock.monotonic_ms()
             self._push()
             for node_id, peer in self._peers.items():
                 if peer.soon:
@@ -247,7 +250,7 @@ class TransactionExchange:
     async def _repair_loop(self) -> None:
         while True:
             late, self._added = self._added, []
-            await asyncio.sleep(self._late_ms / 1000)
+            await asyncio.sleep((HURRIED_LATE_MS if self.block_due_ms() is None else LATE_MS) / 1000)
             if late := self._pool.known(late):
                 for node_id, peer in self._peers.items():
                     self._announce(node_id, peer, late)

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
-from itertools import islice
 from typing import Final
 
 from evmesh.node.chain.chain import Chain
@@ -37,8 +36,8 @@ from evmesh.node.types.transactions import Transaction
 
 MINED_MAX: Final = 100_000
 """The maximum number of blocks for one call."""
-SENT_ALONG_MAX: Final = 64
-"""The maximum number of waiting transactions that are sent with an order for a block."""
+SENT_ALONG_BYTES_MAX: Final = 1024 * 1024
+"""An order for a block contains waiting transactions up to this size, which is that of some 5,000 transfers."""
 TIME_MAX: Final = 2**40
 """In Unix seconds."""
 
@@ -97,7 +96,7 @@ class LedgerDesk(DevTransactions):
         if step >= TIME_MAX:
             raise refused("too far ahead")
         alone = self._chain.genesis.consensus.facts.alone
-        waiting = () if alone else tuple(islice(self._pool.candidates(), SENT_ALONG_MAX))
+        waiting = () if alone else self._sent_along()
         while blocks > 0:
             if step > 1 and self.settings().next_time is None:
                 await self.set_next_time(max(self._ledger.time(), self._chain.head.timestamp) + step)
@@ -105,6 +104,17 @@ class LedgerDesk(DevTransactions):
             waiting = ()
         if step > 1:
             await self.set_time(self._chain.head.timestamp)
+
+    def _sent_along(self) -> tuple[Transaction, ...]:
+        """The first of the waiting transactions. The order may reach the proposer before gossip brings them."""
+        chosen: list[Transaction] = []
+        room = SENT_ALONG_BYTES_MAX
+        for tx in self._pool.candidates():
+            room -= len(tx.encode())
+            if room < 0:
+                break
+            chosen.append(tx)
+        return tuple(chosen)
 
     async def take_snapshot(self) -> int:
         """Take a snapshot of the chain. Returns its number."""
@@ -154,13 +164,17 @@ class LedgerDesk(DevTransactions):
         """The chain's settings."""
         return self._ledger.position.settings
 
+    def mines_at_once(self) -> bool:
+        """Whether each transaction gets a block at once."""
+        return bool(self.settings().automine)
+
     async def wait_for_block(self, tx: Transaction) -> None:
         """Wait until a transaction is in a block, while one comes at once and can take it."""
         await self.wait_for(lambda: not self._may_come(tx))
 
     def _may_come(self, tx: Transaction) -> bool:
         """Whether the next block can take the transaction. Others may mine it, or go back to before its nonce."""
-        if tx.hash not in self._pool or not self.settings().automine or self._pool.pending_nonce(tx.sender) <= tx.nonce:
+        if tx.hash not in self._pool or not self.mines_at_once() or self._pool.pending_nonce(tx.sender) <= tx.nonce:
             return False
         base_fee, _ = self._ledger.prices_after(self._chain.head, 0)
         return tx.is_free or tx.max_fee_per_gas >= base_fee

@@ -7,7 +7,7 @@ commands that show the log find the names and source lines (network/call_stack.p
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Coroutine, Mapping
 from dataclasses import replace
 from functools import partial
 from inspect import iscoroutine
@@ -15,7 +15,8 @@ from typing import Any, Final
 
 import orjson
 
-from evmesh.node.chain.feed import NewHead, News
+from evmesh.node.chain.feed import NewHead
+from evmesh.node.chain.transaction_index import Location
 from evmesh.node.evm.tracers.calls_to import CallsTo
 from evmesh.node.evm.tracers.failed_calls import CallsOnly
 from evmesh.node.evm.tracers.failure_tracer import CALLS_MAX, FailureTracer
@@ -34,6 +35,7 @@ from evmesh.node.rpc.methods import Method
 from evmesh.node.rpc.parameters import BlockId, Tag
 from evmesh.node.rpc.work_lane import Deadline
 from evmesh.node.state.journal import JournaledState
+from evmesh.node.types.blocks import Block
 from evmesh.node.types.transactions import Transaction
 
 TEXT_MAX: Final = 4_096
@@ -56,8 +58,16 @@ async def after_sending(api: Api, tx: Transaction) -> None:
     await api.dev.wait_for_block(tx)
     if api.backend.ledger is None:
         return
-    if api.backend.chain.transaction_location(tx.hash) is not None:
-        await _included(api, tx)
+    location = api.backend.chain.transaction_location(tx.hash)
+    if location is None:
+        show_when_included(api, tx)
+    elif (showing := _showing(api, tx, location)) is not None:
+        await showing
+
+
+def show_when_included(api: Api, tx: Transaction) -> None:
+    """Log the same for a transaction that waits in the pool, once a block has it."""
+    if api.backend.ledger is None:
         return
     api.dev.unshown[tx.hash] = None
     if len(api.dev.unshown) > UNSHOWN_MAX:
@@ -65,7 +75,7 @@ async def after_sending(api: Api, tx: Transaction) -> None:
 
 
 def follow(api: Api) -> None:
-    """Also log this for transactions whose block comes later."""
+    """Watch new blocks for the transactions of ``show_when_included``."""
     running: dict[asyncio.Task[None], None] = {}
 
     def ended(task: asyncio.Task[None]) -> None:
@@ -73,33 +83,39 @@ def follow(api: Api) -> None:
         if not task.cancelled() and task.exception() is not None:
             api.backend.log.debug("a transaction cannot be executed again", why=str(task.exception()))
 
-    def on_news(news: News) -> None:
-        if not isinstance(news, NewHead) or not api.dev.unshown:
-            return
-        for tx in [tx for block in news.added for tx in block.transactions if tx.hash in api.dev.unshown]:
-            del api.dev.unshown[tx.hash]
-            task = asyncio.create_task(_included(api, tx), name="rpc/shown")
-            running[task] = None
-            task.add_done_callback(ended)
+    def start(work: Coroutine[Any, Any, None]) -> None:
+        task = asyncio.create_task(work, name="rpc/shown")
+        running[task] = None
+        task.add_done_callback(ended)
+
+    async def look_at(block: Block) -> None:
+        for index, tx in enumerate(block.transactions):
+            if tx.hash in api.dev.unshown:
+                del api.dev.unshown[tx.hash]
+                if (showing := _showing(api, tx, (block.hash, index))) is not None:
+                    start(showing)
+
+    def on_news(news: NewHead) -> None:
+        if api.dev.unshown:
+            for block in news.added:
+                start(look_at(block))
 
     api.backend.chain.feed.subscribe(on_news, NewHead)
 
 
-async def _included(api: Api, tx: Transaction) -> None:
-    chain = api.backend.chain
-    location = chain.transaction_location(tx.hash)
-    if location is None:
-        return
-    receipts = chain.receipts_of(location[0]) or ()
+def _showing(api: Api, tx: Transaction, location: Location) -> Coroutine[Any, Any, None] | None:
+    """The work of executing a transaction of a block again. None for most: they neither fail nor say anything."""
+    receipts = api.backend.chain.receipts_of(location[0]) or ()
     failed = len(receipts) > location[1] and not receipts[location[1]].succeeded
+    if not failed and not _may_speak(api, tx):
+        return None
 
     def traced(tracer: TransactionTracer, deadline: Deadline, calls_only: bool) -> Callable[[], Any]:
         block, index = find_transaction(api, tx.hash)
         return partial(trace_transaction, make_replay(api, block, deadline), index, tracer)
 
-    if failed or _may_speak(api, tx):
-        brief = failed and receipts[-1].cumulative_gas_used <= api.brief.gas_max
-        await _show(api, traced, failed, brief, tx=tx.hash)
+    brief = failed and receipts[-1].cumulative_gas_used <= api.brief.gas_max
+    return _show(api, traced, failed, brief, tx=tx.hash)
 
 
 def over(methods: Mapping[str, Method]) -> dict[str, Method]:

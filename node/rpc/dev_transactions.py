@@ -144,11 +144,12 @@ class DevTransactions:
         self.check()
         return Settings(automine=0)
 
-    async def wait_for_block(self, tx: Transaction) -> None:
-        """Wait until a transaction is in a block, if one comes at once.
+    def mines_at_once(self) -> bool:
+        """Whether each transaction gets a block at once. Not on this chain, which has regular blocks."""
+        return False
 
-        This chain has regular blocks, so it returns at once.
-        """
+    async def wait_for_block(self, tx: Transaction) -> None:
+        """Wait until a transaction is in a block, if one comes at once."""
 
     # --- transactions ---
 

@@ -10,7 +10,7 @@ from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.primitives.scalars import Hash32
 from evmesh.node.rpc import encoding
 from evmesh.node.rpc.api import Api
-from evmesh.node.rpc.dev_shown import after_sending
+from evmesh.node.rpc.dev_shown import after_sending, show_when_included
 from evmesh.node.rpc.errors import RpcError, refused
 from evmesh.node.rpc.methods import Json, block_method, method
 from evmesh.node.rpc.parameters import BlockNumber
@@ -47,20 +47,27 @@ def _decoding_message(error: InvalidTransaction) -> str:
 @method("eth_sendRawTransaction")
 def send_raw_transaction(api: Api, raw: bytes) -> str | Coroutine[Any, Any, str]:
     """Add a signed transaction to this node's pool, which gossips it. Returns the hash."""
-    if raw[:1] == bytes((BLOB,)) or api.backend.ledger is not None:
+    if raw[:1] == bytes((BLOB,)) or api.dev.mines_at_once():
         return send_encoded(api, raw)
     if api.backend.chain.work.holds_back(1):
         return _add_after_block(api, raw)
-    return _add(api, *decode_transaction(raw))  # without a task, because there is nothing to wait for
+    return _add_now(api, raw)  # without a task, because there is nothing to wait for
 
 
 async def _add_after_block(api: Api, raw: bytes) -> str:
     await api.backend.chain.work.wait()
-    return _add(api, *decode_transaction(raw))
+    return _add_now(api, raw)
+
+
+def _add_now(api: Api, raw: bytes) -> str:
+    tx, _ = decode_transaction(raw)
+    transaction_hash = _add(api, tx, None)
+    show_when_included(api, tx)
+    return transaction_hash
 
 
 async def send_encoded(api: Api, raw: bytes) -> str:
-    """The same, with a check of the blobs. With blocks on demand, waits for the block."""
+    """The same, with a check of the blobs. Waits for the block, if one comes at once."""
     if api.backend.chain.work.holds_back(1):
         await api.backend.chain.work.wait()
     tx, sidecar = decode_transaction(raw)

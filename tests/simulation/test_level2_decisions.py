@@ -2,21 +2,27 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from typing import Any
+
 import pytest
 
 from evmesh.network.faults.link_policy import LinkCondition
 from evmesh.network.simulator.blueprint import make_blueprint
 from evmesh.network.simulator.simulation import Simulation
 from evmesh.network.wallet import Fees, build
+from evmesh.node.chain.feed import NewHead
 from evmesh.node.primitives.scalars import GWEI
+from evmesh.node.protocols.transactions import BATCH
 from evmesh.node.types.transactions import Transaction
 
 SOMEBODY = "0x" + "ab" * 20
+FEES = Fees(100 * GWEI, GWEI)
 
 
 def payment(simulation: Simulation, sender: int, nonce: int) -> Transaction:
     accounts, chain_id = simulation.blueprint.accounts, simulation.blueprint.genesis.chain_id
-    return build(accounts[sender], chain_id, nonce, Fees(100 * GWEI, GWEI), 210_000, accounts[9].address, 1)
+    return build(accounts[sender], chain_id, nonce, FEES, 210_000, accounts[9].address, 1)
 
 
 def pay(simulation: Simulation, name: str, sender: int, nonce: int) -> None:
@@ -70,3 +76,66 @@ def one_run(seed: int) -> str:
 @pytest.mark.parametrize("seed", range(3))
 def test_all_nodes_agree_after_returns_and_faults(seed: int) -> None:
     assert one_run(seed) == one_run(seed)
+
+
+@pytest.fixture
+def at_intervals() -> Iterator[Simulation]:
+    """Four nodes that make a block each second, and none for a transaction."""
+    with Simulation(1, blueprint=make_blueprint(1, dev=True), links=LinkCondition(delay_ms=5)) as simulation:
+        simulation.start()
+        assert simulation.run_until(lambda: agree(simulation))
+        simulation.rpc("n0", "evm_setAutomine", False)
+        simulation.rpc("n0", "anvil_setIntervalMining", 1)
+        assert simulation.run_until(lambda: simulation.height("n0") == 2)
+        yield simulation
+
+
+def test_transactions_for_a_block_at_an_interval_travel_in_few_batches(at_intervals: Simulation) -> None:
+    node, topics, left = at_intervals.nodes["n1"], [], []
+    send = node.switch.send
+    node.switch.send = lambda peer, topic, payload: topics.append(topic) or send(peer, topic, payload)
+    node.chain.feed.subscribe(lambda news: left.append(len(node.pool)), NewHead)
+    for nonce in range(300):
+        at_intervals.submit("n1", payment(at_intervals, 0, nonce))
+        at_intervals.run_for(10)
+    assert topics.count(BATCH) <= 3 * 3 * 25, "three peers, three seconds"
+    assert len(left) >= 2
+    assert max(left) <= 4, "only those that came while the nodes voted"
+
+
+def test_an_ordered_block_has_the_transactions_that_gossip_has_not_brought_yet(at_intervals: Simulation) -> None:
+    for nonce in range(130):
+        at_intervals.submit("n1", payment(at_intervals, 0, nonce))
+        at_intervals.run_for(nonce % 2)
+    at_intervals.rpc("n1", "evm_mine")
+    assert at_intervals.height("n1") == 3
+    assert not len(at_intervals.nodes["n1"].pool)
+
+
+def test_an_order_for_a_block_is_not_too_large_for_the_peers(at_intervals: Simulation) -> None:
+    accounts, chain_id = at_intervals.blueprint.accounts, at_intervals.blueprint.genesis.chain_id
+    at_intervals.rpc("n1", "anvil_setIntervalMining", 0)
+    for nonce in range(40):
+        tx = build(accounts[0], chain_id, nonce, FEES, 9_000_000, accounts[9].address, 0, bytes(120_000))
+        at_intervals.rpc("n1", "eth_sendRawTransaction", "0x" + tx.encode().hex())
+    before = at_intervals.height("n1")
+    at_intervals.rpc("n1", "evm_mine")
+    assert at_intervals.rpc("n1", "eth_getBlockByNumber", hex(before + 1), False)["transactions"]
+    assert all(peer.score >= 0 for node in at_intervals.nodes.values() for peer in node.switch.peers())
+
+
+def test_work_that_a_decision_has_done_starts_no_further_one(at_intervals: Simulation) -> None:
+    """The interval can end on a node while that node stores the block that another node's interval has caused."""
+    node = at_intervals.nodes["n1"]
+    store = node.ledger.forkchoice_updated
+
+    async def interval_ends_meanwhile(*arguments: Any) -> None:
+        node.driver.pool_has_work()
+        await store(*arguments)
+
+    node.ledger.forkchoice_updated = interval_ends_meanwhile
+    node.ledger.queue.on_added = lambda ordered, own: None  # so that the proposal starts the height
+    at_intervals.run_for(300)
+    at_intervals.rpc("n0", "evm_mine")
+    at_intervals.run_for(100)
+    assert not node.driver.engine.machine.started
