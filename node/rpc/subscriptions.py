@@ -9,7 +9,8 @@ node closes the connection instead of skipping notifications unnoticed.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections import deque
+from collections.abc import Callable, Iterable
 from enum import StrEnum
 from typing import Final
 
@@ -33,6 +34,7 @@ from evmesh.node.types.blocks import Block
 from evmesh.node.types.transactions import Transaction
 
 OUTBOX_MESSAGES_MAX: Final = 16_384
+"""The logs of a block count as one message for each subscription: they all come before the client can read any."""
 OUTBOX_BYTES_MAX: Final = 64 * 1024 * 1024
 
 
@@ -58,21 +60,33 @@ class Outbox:
     """Messages that wait to be sent to a client, limited in number and bytes."""
 
     def __init__(self) -> None:
-        self._messages: asyncio.Queue[bytes] = asyncio.Queue()
+        self._groups: asyncio.Queue[list[bytes]] = asyncio.Queue()
+        self._leaving: deque[bytes] = deque()
         self._bytes = 0
         self.overflowed = asyncio.Event()
 
     def put(self, message: bytes) -> None:
         """Add a message. If there is no room, set ``overflowed`` and drop this and all further messages."""
-        if self._messages.qsize() >= OUTBOX_MESSAGES_MAX or self._bytes + len(message) > OUTBOX_BYTES_MAX:
-            self.overflowed.set()
-        if not self.overflowed.is_set():
-            self._messages.put_nowait(message)
+        self.put_together((message,))
+
+    def put_together(self, messages: Iterable[bytes]) -> None:
+        """As ``put``, for messages that count as one."""
+        group: list[bytes] = []
+        for message in messages:
             self._bytes += len(message)
+            if self._groups.qsize() >= OUTBOX_MESSAGES_MAX or self._bytes > OUTBOX_BYTES_MAX:
+                self.overflowed.set()
+            if self.overflowed.is_set():
+                return
+            group.append(message)
+        if group:
+            self._groups.put_nowait(group)
 
     async def get(self) -> bytes:
         """Wait for the next message and remove it."""
-        message = await self._messages.get()
+        if not self._leaving:
+            self._leaving.extend(await self._groups.get())
+        message = self._leaving.popleft()
         self._bytes -= len(message)
         return message
 
@@ -97,13 +111,12 @@ class Session:
 
     def notify(self, key: str, result: bytes) -> None:
         """Send a notification to a subscription. ``result`` is JSON."""
-        self.outbox.put(
-            b'{"jsonrpc":"2.0","method":"eth_subscription","params":{"subscription":"'
-            + key.encode()
-            + b'","result":'
-            + result
-            + b"}}"
-        )
+        self.notify_all(key, (result,))
+
+    def notify_all(self, key: str, results: Iterable[bytes]) -> None:
+        """Send a notification for each result."""
+        start = b'{"jsonrpc":"2.0","method":"eth_subscription","params":{"subscription":"%b","result":' % key.encode()
+        self.outbox.put_together(start + result + b"}}" for result in results)
 
 
 METHODS: Final = MethodTable()
@@ -208,8 +221,8 @@ class Broadcast:
     def _notify_logs(self, subscribers: list[tuple[Session, str, Subscription]], block: Block, removed: bool) -> None:
         for session, key, wanted in subscribers:
             assert wanted.criteria is not None, "log subscriptions have criteria"
-            for found in self._chain.logs_of_block(block.header, wanted.criteria.wanted):
-                session.notify(key, orjson.dumps(encoded_log(found, removed)))
+            logs = self._chain.logs_of_block(block.header, wanted.criteria.wanted)
+            session.notify_all(key, (orjson.dumps(encoded_log(found, removed)) for found in logs))
 
     def _on_added(self, tx: Transaction, local: bool) -> None:
         subscribers = self._subscribers(Topic.PENDING) if self._sessions else None

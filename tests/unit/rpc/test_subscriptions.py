@@ -10,10 +10,12 @@ import aiohttp
 import orjson
 import pytest
 
+from evmesh.node.evm.opcodes import Opcode
 from evmesh.node.rpc import subscriptions
 from evmesh.node.rpc.server import ServerConfig
 from evmesh.node.rpc.service import RpcService
 from evmesh.node.telemetry.metrics import Metrics
+from tests.unit.evm.program import operation
 
 
 @pytest.fixture
@@ -97,6 +99,20 @@ async def test_a_slow_reader_is_cut_off(connected: Any, monkeypatch: pytest.Monk
     message = await socket.receive()
     assert message.type is aiohttp.WSMsgType.CLOSE
     assert (message.data, message.extra) == (1013, "reading too slowly")
+
+
+async def test_a_quick_reader_gets_all_logs_of_a_block_with_very_many(connected: Any, rpc: Any) -> None:
+    devnet, socket, _ = connected
+    each = 1_000
+    count = subscriptions.OUTBOX_MESSAGES_MAX // each + 1
+    await call(socket, "eth_subscribe", "logs", {})
+    for nonce in range(count):
+        await devnet.send(
+            devnet.signed(nonce=nonce, to=None, gas_limit=1_500_000, data=operation(Opcode.LOG0, 0, 0) * each)
+        )
+    await devnet.mine()
+    told = [orjson.loads(await socket.receive_str()) for _ in range(count * each)]
+    assert [int(one["params"]["result"]["logIndex"], 16) for one in told] == list(range(count * each))
 
 
 async def test_who_does_not_read_is_told_and_the_others_hear_on(
