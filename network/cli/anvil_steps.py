@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-import gzip
 import json
 import threading
 import time
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
+from evmesh.network import state_file
 from evmesh.network.accounts import random_mnemonic
 from evmesh.network.cli.output import Output
 from evmesh.network.cli.start import stay
@@ -23,14 +23,9 @@ from evmesh.network.genesis import FACTORY
 from evmesh.network.manifest import Manifest, NodeManifest
 from evmesh.network.manifest_values import MIXED, READERS
 from evmesh.network.provision import begin, funded_accounts
-from evmesh.network.user_files import json_of, read_bytes, text_of
-from evmesh.node.primitives.hexadecimal import from_data, to_data
+from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.types.engines import BFT, INSTANT
 from evmesh.node.types.operations import CODE_BYTES_MAX
-
-GZIP: Final = b"\x1f\x8b"
-STATE_FILE_BYTES_MAX: Final = 2**30
-"""Above the largest dump that nodes take, which has twice the bytes as hex text."""
 
 
 def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
@@ -38,28 +33,40 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
     state: Path | None = flags["state"]
     source = flags["load_state"] or (state if state is not None and state.exists() else None)
     target = flags["dump_state"] or state
-    dump = b"" if source is None else _read(source)
+    loaded = None if source is None else state_file.read(source)
     manifest = Manifest().with_values(_settings(flags), "command line")
     if flags["port"]:
         manifest = replace(manifest, node={"n0": NodeManifest(port=flags["port"])})
     directory = begin(manifest.checked(), report=out.progress)
     directory.add_artifacts(*flags["artifacts"])
     clients = clients_of(directory.network())
+    prepared = save_failed = False
+
+    def prepare() -> None:
+        nonlocal loaded, prepared
+        _prepare(clients, directory.network(), loaded, flags, out)
+        loaded, prepared = None, True
+        if target is not None and flags["state_interval"] is not None:
+            again = (clients[0], target, flags["state_interval"])
+            threading.Thread(target=_save_again, args=again, daemon=True).start()
+
+    def finish() -> None:
+        nonlocal save_failed
+        if target is None or not prepared:  # a part of the state must not replace the file that it comes from
+            return
+        try:
+            state_file.save(clients[0], target)
+        except (Failure, OSError) as error:
+            save_failed = True
+            out.progress(f"warning: the state could not be written to {target}: {error}")
+            out.progress(f"the network's files are kept; continue with: evmesh up --resume --name {directory.name}")
+
     try:
-        stay(
-            server,
-            directory,
-            False,
-            out,
-            lambda: _prepare(clients, directory.network(), dump, target, flags),
-            lambda: _finish(clients[0], target, out),
-            kept=False,
-            console=not flags["disable_console_log"],
-        )
+        stay(server, directory, False, out, prepare, finish, kept=False, console=not flags["disable_console_log"])
     finally:
         for client in clients:
             client.close()
-        if not directory.running():
+        if not directory.running() and not save_failed:
             directory.remove()
 
 
@@ -86,29 +93,14 @@ def _settings(flags: dict[str, Any]) -> dict[str, Any]:
     return given | fixed
 
 
-def _read(path: Path) -> bytes:
-    """A dump for anvil_loadState. The file has JSON, maybe compressed, or the text that anvil_dumpState returned."""
-    content = read_bytes(path, STATE_FILE_BYTES_MAX)
-    if content.startswith(GZIP):
-        return content
-    text = text_of(content, path).strip()
-    document = text if text.startswith("0x") else json_of(text, path)
-    if not isinstance(document, str):
-        return json.dumps(document).encode()
-    try:
-        return from_data(document)
-    except ValueError as error:
-        raise BadInput(f"{path} has no state: {error}") from None
-
-
 def _prepare(
-    clients: list[NodeClient], network: NetworkFile, dump: bytes, target: Path | None, flags: dict[str, Any]
+    clients: list[NodeClient], network: NetworkFile, state: dict[str, Any] | None, flags: dict[str, Any], out: Output
 ) -> None:
-    """What the options ask for after the start. ``target``: the file for the state."""
+    """Do what the options ask for after the start."""
     if flags["no_create2"]:
         clients[0].call("anvil_setCode", FACTORY, "0x")
-    if dump:
-        clients[0].call("anvil_loadState", to_data(dump))
+    if state is not None:
+        state_file.load(clients[0], state, lambda problem: out.progress(f"warning: {problem}"))
     if flags["base_fee"] is not None:
         clients[0].call("anvil_setNextBlockBaseFeePerGas", flags["base_fee"])
     if flags["timestamp"] is not None:
@@ -118,9 +110,6 @@ def _prepare(
             client.call("anvil_autoImpersonateAccount", True)
     if flags["config_out"] is not None:
         _write_config(flags["config_out"], network, clients[0])
-    if target is not None and flags["state_interval"] is not None:
-        again = (clients[0], target, flags["state_interval"])
-        threading.Thread(target=_save_again, args=again, daemon=True).start()
 
 
 def _write_config(path: Path, network: NetworkFile, client: NodeClient) -> None:
@@ -144,22 +133,5 @@ def _write_config(path: Path, network: NetworkFile, client: NodeClient) -> None:
 def _save_again(client: NodeClient, target: Path, seconds: float) -> None:
     while True:
         time.sleep(seconds)
-        with suppress(Failure, OSError):  # the next time may succeed, and at the end _finish reports errors
-            _save(client, target)
-
-
-def _finish(client: NodeClient, target: Path | None, out: Output) -> None:
-    if target is None:
-        return
-    try:
-        _save(client, target)
-    except (Failure, OSError) as error:
-        out.progress(f"warning: the state could not be written to {target}: {error}")
-
-
-def _save(client: NodeClient, place: Path) -> None:
-    target = place / "state.json" if place.is_dir() else place
-    state = gzip.decompress(from_data(client.call("anvil_dumpState")))
-    part = target.with_name(f"{target.name}.{threading.get_ident()}")
-    part.write_bytes(state)
-    part.replace(target)  # so that there is always a whole file
+        with suppress(Failure, OSError):  # the next time may succeed, and the last time reports errors
+            state_file.save(client, target)

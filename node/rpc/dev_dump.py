@@ -5,7 +5,7 @@ from __future__ import annotations
 import gzip
 import io
 import zlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Final
 
@@ -24,7 +24,7 @@ from evmesh.node.rpc.parameters import ParameterError, address, amount, data, fi
 from evmesh.node.state.account import decode_account
 from evmesh.node.state.view import account_key, slot_key
 from evmesh.node.trie.trie import Trie
-from evmesh.node.types.blocks import Header
+from evmesh.node.types.blocks import Block, Header
 from evmesh.node.types.decisions import Adopt, Keep, KeptBlock
 from evmesh.node.types.invalid import InvalidTransaction
 from evmesh.node.types.operations import (
@@ -56,26 +56,52 @@ async def dump_state(api: Api, with_history: bool = False) -> str:
 
 
 def _dump(chain: Chain, head: Header) -> str:
-    found = (chain.block_by_number(number) for number in range(chain.first_number, head.number + 1))
-    blocks = [block for block in found if block is not None]
-    document = {
-        "block": {
-            "number": to_quantity(head.number),
-            "beneficiary": to_data(head.coinbase),
-            "timestamp": to_quantity(head.timestamp),
-            "gas_limit": head.gas_limit,
-            "basefee": head.base_fee_per_gas or 0,
-            "difficulty": "0x0",
-            "prevrandao": to_data(head.prev_randao),
-            "blob_excess_gas_and_price": {"excess_blob_gas": head.excess_blob_gas or 0, "blob_gasprice": 1},
-        },
-        "accounts": {to_data(address): account for address, account in _accounts(chain, head)},
-        "best_block_number": head.number,
-        "blocks": [block_entry(block) for block in blocks],
-        "transactions": [entry for block in blocks for entry in transaction_entries(chain, block)],
-        "historical_states": None,
+    """Compresses the JSON text piece by piece, because all of it would take many times the memory of a node."""
+    compressed = io.BytesIO()
+    with gzip.GzipFile(fileobj=compressed, mode="wb", compresslevel=1, mtime=0) as file:
+        file.writelines(_text(chain, head))
+    return to_data(compressed.getvalue())
+
+
+def _text(chain: Chain, head: Header) -> Iterator[bytes]:
+    environment = {
+        "number": to_quantity(head.number),
+        "beneficiary": to_data(head.coinbase),
+        "timestamp": to_quantity(head.timestamp),
+        "gas_limit": head.gas_limit,
+        "basefee": head.base_fee_per_gas or 0,
+        "difficulty": "0x0",
+        "prevrandao": to_data(head.prev_randao),
+        "blob_excess_gas_and_price": {"excess_blob_gas": head.excess_blob_gas or 0, "blob_gasprice": 1},
     }
-    return to_data(gzip.compress(orjson.dumps(document), mtime=0))
+    accounts = {to_data(address): account for address, account in _accounts(chain, head)}
+    yield b'{"block":%b,"accounts":%b,' % (orjson.dumps(environment), orjson.dumps(accounts))
+    yield b'"best_block_number":%d,"blocks":[' % head.number
+    hashes = _hashes_up_to(chain, head)
+    yield from _items(block_entry(block) for block in _blocks(chain, hashes))
+    yield b'],"transactions":['
+    yield from _items(entry for block in _blocks(chain, hashes) for entry in transaction_entries(chain, block))
+    yield b'],"historical_states":null}'
+
+
+def _hashes_up_to(chain: Chain, head: Header) -> list[Hash32]:
+    """The blocks up to ``head``, the oldest first. By their parents, because users can go back during the dump."""
+    hashes: list[Hash32] = []
+    header: Header | None = head
+    while header is not None and header.number >= chain.first_number:
+        hashes.append(header.hash)
+        header = chain.header_by_hash(header.parent_hash)
+    return hashes[::-1]
+
+
+def _blocks(chain: Chain, hashes: Sequence[Hash32]) -> Iterator[Block]:
+    return (block for block in map(chain.block_by_hash, hashes) if block is not None)
+
+
+def _items(entries: Iterable[Json]) -> Iterator[bytes]:
+    """The JSON text between the brackets of an array."""
+    for index, entry in enumerate(entries):
+        yield (b"," if index else b"") + orjson.dumps(entry)
 
 
 def _accounts(chain: Chain, head: Header) -> Iterator[tuple[Address, Json]]:
@@ -112,9 +138,10 @@ async def load_state(api: Api, dump: bytes) -> bool:
     """Write all accounts of a dump to the state, and continue after its last block. The dump can come from anvil.
 
     Its blocks, transactions and receipts replace those of this chain. States before its last block are not available.
+    A large dump can come in parts, the oldest blocks first. All but the last part then have ``"more_parts": true``.
     """
     api.dev.check()
-    writes, blocks, problem = await api.trace_lane.run(_read, dump)
+    writes, blocks, problem, more_parts = await api.trace_lane.run(_read, dump)
     if problem:
         api.backend.log.warning("the blocks of the dump are left out", why=problem)
     operations = iter(writes)
@@ -123,12 +150,13 @@ async def load_state(api: Api, dump: bytes) -> bool:
     if blocks and api.backend.ledger is not None and api.backend.chain.pinned is None:
         for some in _portions(blocks):
             await api.dev.order(Keep(some))
-        await api.dev.order(Adopt(blocks[-1].block.hash))
+        if not more_parts:
+            await api.dev.order(Adopt(blocks[-1].block.hash))
     return True
 
 
-def _read(dump: bytes) -> tuple[list[Operation], list[KeptBlock], str]:
-    """The changes of the state, the blocks, and why there are none if they cannot be used."""
+def _read(dump: bytes) -> tuple[list[Operation], list[KeptBlock], str, bool]:
+    """The changes of the state, the blocks, why there are none if they cannot be used, and whether parts follow."""
     try:
         text = dump
         if dump[:2] == b"\x1f\x8b":
@@ -141,10 +169,11 @@ def _read(dump: bytes) -> tuple[list[Operation], list[KeptBlock], str]:
         operations = [operation for name, account in accounts.items() for operation in _writes(name, account)]
     except (OSError, EOFError, zlib.error, orjson.JSONDecodeError, ParameterError) as error:
         raise refused(f"this is no dump of anvil_dumpState: {error}") from None
+    more_parts = document.get("more_parts") is True
     try:
-        return operations, read_blocks(document), ""
+        return operations, read_blocks(document), "", more_parts
     except (ParameterError, InvalidTransaction) as error:  # other versions of anvil have other forms
-        return operations, [], str(error)
+        return operations, [], str(error), more_parts
 
 
 def _portions(blocks: Sequence[KeptBlock]) -> Iterator[tuple[KeptBlock, ...]]:

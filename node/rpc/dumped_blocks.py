@@ -13,6 +13,7 @@ from typing import Any, Final
 from evmesh.node.chain.chain import Chain
 from evmesh.node.evm.addresses import create_address
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
+from evmesh.node.primitives.scalars import ZERO_ADDRESS
 from evmesh.node.rpc import encoding
 from evmesh.node.rpc.call_parameters import access_list, authorizations, blob_hashes
 from evmesh.node.rpc.methods import Json
@@ -36,7 +37,8 @@ def block_entry(block: Block) -> Json:
     del header["hash"]
     transactions = []
     for tx in block.transactions:
-        known = encoding.pending_transaction(tx)
+        # the entry has no sender, so do not recover it
+        known = encoding.pending_transaction(tx.sent_by(ZERO_ADDRESS, tx.encode()))
         unused = ["blockHash", "blockNumber", "blockTimestamp", "transactionIndex", "from"]
         if tx.type not in (LEGACY, ACCESS_LIST):
             unused.append("gasPrice")

@@ -1,11 +1,16 @@
 """``evmesh anvil`` as tools start it: its banner, its files, and a state that goes from one run to the next."""
 
 import json
+import random
 import signal
+import time
 from contextlib import contextmanager
 from pathlib import Path
 
-from evmesh.network.client import NodeClient
+import pytest
+
+from evmesh.network.client import NodeClient, RpcError
+from evmesh.network.cluster.ports import pick_free
 
 DUMP = Path(__file__).parents[1] / "unit" / "rpc" / "anvil_dump.json"
 """Of anvil 1.7.1: four blocks."""
@@ -43,6 +48,58 @@ def test_a_state_goes_from_one_run_to_the_next(shell, tmp_path):
         assert client.balance(bytes.fromhex(OTHER[2:])) == 7
         client.call("evm_mine")
         assert client.block_number() == 6
+
+
+def state_with_slots(path, count):
+    """Write a state in which OTHER has so many slots. Returns the last one and its value."""
+    chance = random.Random(1)
+    storage = {"0x" + chance.randbytes(32).hex(): "0x" + chance.randbytes(32).hex() for _ in range(count)}
+    path.write_text(
+        json.dumps({"accounts": {OTHER: {"nonce": 3, "balance": "0x7", "code": "0x00", "storage": storage}}})
+    )
+    return storage.popitem()
+
+
+def test_a_state_that_is_larger_than_a_request(shell, tmp_path):
+    state, chance = tmp_path / "state.json", random.Random(1)
+    slot, value = state_with_slots(state, 10_000)
+    with anvil(shell, "--state", state) as client:
+        call = {"from": client.call("eth_accounts")[0], "to": OTHER, "gas": hex(9_000_000)}
+        sent = [
+            client.call("eth_sendTransaction", {**call, "data": "0x" + chance.randbytes(100_000).hex()})
+            for _ in range(30)
+        ]
+        receipts, head = list(map(client.receipt, sent)), client.block("latest")
+    with anvil(shell, "--load-state", state) as client:
+        assert client.block("latest") == head
+        assert list(map(client.receipt, sent)) == receipts
+        assert client.call("eth_getStorageAt", OTHER, slot, "latest") == value
+        assert client.call("eth_getTransactionCount", OTHER, "latest") == "0x3"
+        for number in range(1, 30):  # no part has made its last block the head, with the state of another block
+            with pytest.raises(RpcError, match="not available"):
+                client.call("eth_getBalance", OTHER, hex(number))
+
+
+def test_ctrl_c_during_the_load_loses_nothing(shell, tmp_path):
+    state, port = tmp_path / "state.json", pick_free("127.0.0.1", 1)[0]
+    state_with_slots(state, 100_000)
+    process = shell.start("anvil", "--nodes", "1", "--port", str(port), "--state", str(state))
+    client = NodeClient(f"http://127.0.0.1:{port}")
+    while process.poll() is None and not (client.healthy() and client.balance(bytes.fromhex(OTHER[2:]))):
+        time.sleep(0.02)
+    client.close()
+    process.send_signal(signal.SIGINT)
+    process.communicate()
+    assert len(json.loads(state.read_bytes())["accounts"][OTHER]["storage"]) == 100_000
+
+
+def test_a_state_that_cannot_be_written_is_not_lost(shell, tmp_path):
+    with anvil(shell, "--dump-state", tmp_path / "no such folder" / "state.json") as client:
+        client.call("anvil_setBalance", OTHER, "0x7")
+    resumed = shell.json("up", "--resume", "-d")
+    client = NodeClient(resumed["nodes"][0]["url"])
+    assert client.balance(bytes.fromhex(OTHER[2:])) == 7
+    client.close()
 
 
 def test_the_first_block_has_the_base_fee_that_was_asked_for(shell):

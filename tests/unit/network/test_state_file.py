@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from evmesh.network.cli.anvil_steps import _read
+from evmesh.network import state_file
 from evmesh.network.failures import BadInput
 
 STATE = {"accounts": {"0x" + "aa" * 20: {"nonce": 1, "balance": "0x7", "code": "0x", "storage": {}}}}
@@ -29,8 +29,7 @@ PACKED = gzip.compress(TEXT.encode())
 def test_a_state_in_each_form(tmp_path, content):
     path = tmp_path / "state"
     path.write_bytes(content)
-    read = _read(path)
-    assert json.loads(gzip.decompress(read) if read == PACKED else read) == STATE
+    assert state_file.read(path) == STATE
 
 
 @pytest.mark.parametrize(
@@ -39,12 +38,15 @@ def test_a_state_in_each_form(tmp_path, content):
         (b"", "the file is empty"),
         (b'{"accounts": {},}', "remove the comma there"),
         (b"0x1f8", "odd length"),
+        (PACKED[:-9], "not a whole gzip file"),
+        (b'{"alloc": {}}', 'lacks the object "accounts"'),
+        (b"[]", 'lacks the object "accounts"'),
     ],
 )
 def test_a_mistake_names_the_file_and_the_cause(tmp_path, content, reason):
     path = tmp_path / "state.json"
     path.write_bytes(content)
     with pytest.raises(BadInput) as caught:
-        _read(path)
+        state_file.read(path)
     assert "state.json" in str(caught.value)
     assert reason in f"{caught.value} {caught.value.hint}"

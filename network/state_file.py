@@ -1,0 +1,120 @@
+"""anvil's state files: reads one, loads it into a development network, and saves a network's state as one.
+
+A request to a node has at most 5 MiB, and many files are larger. So they are loaded in parts.
+"""
+
+from __future__ import annotations
+
+import gzip
+import io
+import json
+import shutil
+import threading
+import zlib
+from collections.abc import Callable, Iterable, Iterator
+from itertools import islice
+from pathlib import Path
+from typing import Any, Final
+
+from evmesh.network.client import NodeClient
+from evmesh.network.failures import BadInput
+from evmesh.network.user_files import json_of, number_of, read_bytes, text_of
+from evmesh.node.primitives.hexadecimal import from_data, to_data
+
+GZIP: Final = b"\x1f\x8b"
+FILE_BYTES_MAX: Final = 2**30
+"""The size of a state with some 450,000 token transfers."""
+PART_BYTES: Final = 2 * 2**20
+"""The JSON text of one part. A larger block gets a part of its own, which is compressed like all others."""
+SLOTS_AT_ONCE: Final = 4096
+"""The storage of a larger contract is spread over several parts."""
+
+Json = dict[str, Any]
+
+
+def read(path: Path) -> Json:
+    """Read a file with JSON, maybe compressed, or with the text that anvil_dumpState returned. Raises BadInput."""
+    document = _document(read_bytes(path, FILE_BYTES_MAX), path)
+    if isinstance(document, str):
+        try:
+            document = _document(from_data(document), path)
+        except ValueError as error:
+            raise BadInput(f"{path} has no state: {error}") from None
+    if not isinstance(document, dict) or not isinstance(document.get("accounts"), dict):
+        raise BadInput(f'{path} has no state: it lacks the object "accounts"', "use a file from --dump-state")
+    return document
+
+
+def _document(content: bytes, path: Path) -> object:
+    if content.startswith(GZIP):
+        try:
+            with gzip.GzipFile(fileobj=io.BytesIO(content)) as file:
+                content = file.read(FILE_BYTES_MAX + 1)
+        except (OSError, EOFError, zlib.error) as error:
+            raise BadInput(f"{path}: not a whole gzip file: {error}") from None
+        if len(content) > FILE_BYTES_MAX:
+            raise BadInput(f"{path} has more than {FILE_BYTES_MAX} bytes of JSON")
+    text = text_of(content, path).strip()
+    return text if text.startswith("0x") else json_of(text, path)
+
+
+def load(client: NodeClient, state: Json, warn: Callable[[str], None]) -> None:
+    """Write the accounts of a ``read`` state to the network, and continue after its last block. Raises Failure."""
+    for part in _parts((*_accounts(state["accounts"]), *_blocks(state, warn))):
+        client.call("anvil_loadState", to_data(gzip.compress(json.dumps(part).encode(), compresslevel=1)))
+
+
+def _parts(pieces: Iterable[Json]) -> Iterator[Json]:
+    """Join small dumps to fewer, larger ones."""
+    part, size = _empty_part(), 0
+    for piece in pieces:
+        piece_size = len(json.dumps(piece))
+        same_account = not part["accounts"].keys().isdisjoint(piece.get("accounts", ()))
+        if size and (size + piece_size > PART_BYTES or same_account):
+            yield {**part, "more_parts": True}
+            part, size = _empty_part(), 0
+        part["accounts"] |= piece.get("accounts", {})
+        part["blocks"] += piece.get("blocks", ())
+        part["transactions"] += piece.get("transactions", ())
+        size += piece_size
+    yield part
+
+
+def _empty_part() -> Json:
+    return {"accounts": {}, "blocks": [], "transactions": []}
+
+
+def _accounts(accounts: Json) -> Iterator[Json]:
+    """A piece for each account, or several if it has many slots. The node checks the values."""
+    for address, account in accounts.items():
+        storage = account.get("storage") if isinstance(account, dict) else None
+        if not isinstance(storage, dict) or len(storage) <= SLOTS_AT_ONCE:
+            yield {"accounts": {address: account}}
+            continue
+        slots = iter(storage.items())
+        while some := dict(islice(slots, SLOTS_AT_ONCE)):
+            yield {"accounts": {address: {**account, "storage": some}}}
+
+
+def _blocks(state: Json, warn: Callable[[str], None]) -> list[Json]:
+    """A piece for each block with its receipts, the oldest first."""
+    try:
+        receipts: dict[int, list[Json]] = {}
+        for entry in state.get("transactions") or ():
+            receipts.setdefault(number_of(entry["block_number"], -1), []).append(entry)
+        numbered = [(number_of(block["header"]["number"], -1), block) for block in state.get("blocks") or ()]
+    except (KeyError, TypeError):  # other versions of anvil have other forms
+        warn("the state's blocks have an unknown form, so only its accounts are loaded")
+        return []
+    numbered.sort(key=lambda pair: pair[0])
+    return [{"blocks": [block], "transactions": receipts.get(number, [])} for number, block in numbered]
+
+
+def save(client: NodeClient, place: Path) -> None:
+    """Write the network's state to a file, or to state.json in a folder. Raises Failure, OSError."""
+    target = place / "state.json" if place.is_dir() else place
+    dump = from_data(client.call("anvil_dumpState"))
+    part = target.with_name(f"{target.name}.{threading.get_ident()}")
+    with gzip.GzipFile(fileobj=io.BytesIO(dump)) as state, part.open("wb") as file:
+        shutil.copyfileobj(state, file)
+    part.replace(target)  # so that there is always a whole file
