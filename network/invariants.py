@@ -24,7 +24,7 @@ Level 1 of the simulator also checks these:
 from __future__ import annotations
 
 from collections.abc import Container, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum
 
 from evmesh.node.primitives.frozen import frozen
@@ -74,6 +74,10 @@ class BlockFacts:
     """The sender and nonce of each transaction if they are known, else empty."""
     gas_used: int = 0
 
+    def without_transactions(self) -> BlockFacts:
+        """A copy that takes little memory."""
+        return replace(self, transactions=(), senders=())
+
     def __str__(self) -> str:
         return f"#{self.number} {self.block_hash.hex()[:12]} root {self.state_root.hex()[:12]}"
 
@@ -86,6 +90,8 @@ class _NodeFacts:
     head: int = 0
     safe: int = 0
     finalized: int = 0
+    bare_through: int = 0
+    """The blocks up to this height have lost their transactions (``forget_transactions``)."""
 
 
 class Judge:
@@ -113,13 +119,13 @@ class Judge:
         self.checks = 0
 
     def _at_start(self) -> _NodeFacts:
-        return _NodeFacts(head=self.first, safe=self.first, finalized=self.first)
+        return _NodeFacts(head=self.first, safe=self.first, finalized=self.first, bare_through=self.first)
 
     # ---- reports
 
     def on_joined(self, node: str, block: BlockFacts) -> None:
         """A new node has finalized ``block``. Earlier blocks are not checked."""
-        facts = self._nodes[node] = _NodeFacts(head=block.number - 1)
+        facts = self._nodes[node] = _NodeFacts(head=block.number - 1, bare_through=block.number - 1)
         if block.number:
             facts.chain[block.number] = block
             self._finalize(node, block)
@@ -141,6 +147,20 @@ class Judge:
                     facts.included_at.pop(transaction, None)
         for height in [height for height in self._final if height < number]:
             del self._final[height]
+
+    def forget_transactions(self, depth: int) -> None:
+        """Remove the transactions of blocks that are at least ``depth`` below a node's finalized one.
+
+        If one of them comes again, its nonce shows that.
+        """
+        for facts in self._nodes.values():
+            for height in range(facts.bare_through + 1, facts.finalized - depth + 1):
+                block = facts.chain.get(height)
+                if block is not None and block.transactions:
+                    for transaction in block.transactions:
+                        facts.included_at.pop(transaction, None)
+                    facts.chain[height] = block.without_transactions()
+                facts.bare_through = height
 
     def chain_of(self, node: str) -> Mapping[int, BlockFacts] | None:
         """The blocks that a node has reported and still has, by height. None if it has never reported."""
@@ -221,8 +241,10 @@ class Judge:
 
     def _finalize(self, node: str, block: BlockFacts) -> None:
         self.checks += 1
-        first = self._final.setdefault(block.number, (block, node))
-        if first[0].block_hash != block.block_hash or first[0].state_root != block.state_root:
+        first = self._final.get(block.number)
+        if first is None:
+            self._final[block.number] = block.without_transactions(), node
+        elif first[0].block_hash != block.block_hash or first[0].state_root != block.state_root:
             raise InvariantViolated(
                 Invariant.AGREEMENT, f"at height {block.number} {first[1]} finalized {first[0]} and {node} {block}"
             )

@@ -29,11 +29,16 @@ TIMEOUT_SECONDS: Final = 3.0
 BLOCKS_PER_LOOK: Final = 256
 """The maximum number of blocks for each node in one round."""
 CONTENT_PER_CALL: Final = 32
+TRANSACTIONS_PER_CALL: Final = 5_000
+"""One request is for at most so many blocks, and for about so many transactions."""
 KEPT_BLOCKS: Final = 2_048
 """Blocks that are older than this, counted from the lowest finalized one, are forgotten."""
 SUPPLY_SECONDS: Final = 4.0
 SUPPLY_BLOCKS: Final = 16
-"""How far below the finalized block to look for one whose balances were not checked yet."""
+"""How far below the finalized block to look for one whose balances were not checked yet.
+
+The transactions of older blocks are forgotten: each takes some 350 bytes.
+"""
 CONTRADICTIONS_MAX: Final = 5
 """A chain can change between two requests. After so many contradictions in a row there must be another reason."""
 
@@ -242,13 +247,16 @@ class ChainWatch:
     def _content(self, client: NodeClient, marks: list[Mark]) -> list[BlockFacts]:
         """The content of the blocks. Gets it from the node if it is new, else compares the hashes."""
         missing = [mark for mark in marks if mark.block_hash not in self._contents]
-        for start in range(0, len(missing), CONTENT_PER_CALL):
-            portion = missing[start : start + CONTENT_PER_CALL]
+        count = 1
+        while missing:
+            portion, missing = missing[:count], missing[count:]
             calls = [("evmesh_blockSummary", ["0x" + mark.block_hash.hex()]) for mark in portion]
             for mark, content in zip(portion, client.batch(calls), strict=True):
                 if not isinstance(content, dict):
                     raise _Contradiction(f"{client.name} names block #{mark.number} and does not have it")
                 self._contents[mark.block_hash] = _facts(content)
+            largest = max(len(self._contents[mark.block_hash].transactions) for mark in portion)
+            count = max(1, min(2 * count, CONTENT_PER_CALL, TRANSACTIONS_PER_CALL // max(1, largest)))
         blocks = []
         for mark in marks:
             block = self._contents[mark.block_hash]
@@ -291,10 +299,15 @@ class ChainWatch:
                 return
 
     def _forget(self) -> None:
-        if self._judge is None or self.looks % 64:
+        if self._judge is None:
             return
+        self._judge.forget_transactions(SUPPLY_BLOCKS)
+        old = self.finalized - SUPPLY_BLOCKS
+        for key, block in self._contents.items():
+            if block.transactions and block.number <= old:  # they were checked on the first node that had the block
+                self._contents[key] = block.without_transactions()
         lowest = min(self._judge.finalized().values(), default=0) - KEPT_BLOCKS
-        if lowest > 0:
+        if lowest > 0 and not self.looks % 64:
             self._judge.forget_below(lowest)
             self._contents = {key: block for key, block in self._contents.items() if block.number >= lowest}
 

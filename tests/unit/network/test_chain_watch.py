@@ -4,12 +4,13 @@ import json
 import subprocess
 import sys
 import threading
+import tracemalloc
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
 from evmesh.network.cluster import companion, judge_process
-from evmesh.network.cluster.chain_watch import CONTRADICTIONS_MAX, ChainWatch
+from evmesh.network.cluster.chain_watch import CONTRADICTIONS_MAX, SUPPLY_BLOCKS, TRANSACTIONS_PER_CALL, ChainWatch
 from evmesh.network.cluster.fault_board import Board, change_board, read_board
 from evmesh.network.cluster.process import record_of
 from evmesh.network.failures import EXIT_DISAGREEMENT, Disagreement
@@ -50,14 +51,17 @@ class Talker:
         self.keys = None
         self.role = "validator"
         self.lowest = 0
+        self.batches = []
         talker = self
 
         class Handler(BaseHTTPRequestHandler):
             protocol_version = "HTTP/1.1"
+            disable_nagle_algorithm = True  # else each answer waits for 40 ms
 
             def do_POST(self):
                 request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
                 batch = request if isinstance(request, list) else [request]
+                talker.batches.append(len(batch))
                 answers = [{"id": one["id"], "result": talker.answer(one["method"], one["params"])} for one in batch]
                 body = json.dumps(answers if isinstance(request, list) else answers[0]).encode()
                 self.send_response(200)
@@ -281,6 +285,45 @@ def test_a_transaction_twice_and_a_nonce_out_of_order(watched):
     n0.blocks = chain(0)
     n1.blocks = chain(3, "twice", transactions=[("a", 4), ("a", 5)])
     assert "again" in broken(watch, Invariant.VALIDITY)
+
+
+def busy_chain(length, each):
+    """Blocks with so many transactions each, all of one sender."""
+    blocks = chain(0)
+    for number in range(1, length + 1):
+        nonces = range((number - 1) * each, number * each)
+        blocks.append(block(number, blocks[-1]["hash"], transactions=[(f"t{nonce}.", nonce) for nonce in nonces]))
+    return blocks
+
+
+def test_transactions_of_old_blocks_take_no_memory_even_if_a_node_is_behind(watched):
+    _, watch, n0, n1 = watched
+    watch.look()
+    blocks = busy_chain(8 * SUPPLY_BLOCKS, 100)
+    tracemalloc.start()
+    try:
+        for number in range(len(blocks)):
+            n0.blocks, n0.finalized = blocks[: number + 1], number
+            watch.look()
+            if number == 2 * SUPPLY_BLOCKS:
+                early = tracemalloc.get_traced_memory()[0]
+        grown = tracemalloc.get_traced_memory()[0] - early
+    finally:
+        tracemalloc.stop()
+    assert grown < 6 * SUPPLY_BLOCKS * 100 * 32, "less than their hashes"
+    n1.blocks, n1.finalized = n0.blocks, n0.finalized
+    watch.look()
+    n1.blocks = [*blocks, block(len(blocks), blocks[-1]["hash"], transactions=[("t0.", 0)])]
+    assert "nonce 0" in broken(watch, Invariant.VALIDITY), "an old transaction is still found"
+
+
+def test_full_blocks_are_requested_a_few_at_a_time(watched):
+    _, watch, n0, _ = watched
+    watch.look()
+    n0.blocks = busy_chain(8, TRANSACTIONS_PER_CALL // 2)
+    watch.look()
+    assert watch.checks == 8
+    assert max(n0.batches) == 2
 
 
 def test_blocks_that_do_not_build_on_each_other(watched):
