@@ -5,13 +5,13 @@ trace_block -> for each transaction: tracer.begin -> BlockRun.apply(tracer) -> t
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any, TypeVar
 
 from evmesh.node.crypto.hashes import EMPTY_KECCAK, keccak256
 from evmesh.node.evm.addresses import create_address
-from evmesh.node.evm.machine import TransactionResult
+from evmesh.node.evm.machine import TransactionResult, VirtualMachine
 from evmesh.node.evm.tracers.transaction_tracer import TransactionStart, TransactionTracer
 from evmesh.node.execution.block_run import BlockRun
 from evmesh.node.execution.calls import CallRequest, run_call
@@ -46,6 +46,10 @@ class Replay:
     """The block's access list (EIP-7928). With it, a trace needs no execution of the earlier transactions."""
     receipts: tuple[Receipt, ...] = ()
     """The block's receipts, given together with ``access_list``."""
+    bulk_vm: VirtualMachine | None = None
+    """A faster machine for ``run_through``, which may keep the state in its own tables."""
+    check_time: Callable[[], None] = lambda: None
+    """Called before each transaction of ``run_through``, as tables have no time limit. Raises when the time is up."""
 
     def start(self, journal: JournaledState | None = None) -> tuple[BlockRun, JournaledState]:
         """A BlockRun that is ready for the first transaction, and its journal."""
@@ -53,6 +57,22 @@ class Replay:
         run = BlockRun(self.block.header, journal, self.context)
         run.start(self.operations)
         return run, journal
+
+    def run_through(
+        self, transactions: Sequence[Transaction], journal: JournaledState | None = None
+    ) -> tuple[BlockRun, JournaledState, int]:
+        """As ``start``, but after these transactions, which nobody traces. Also returns the number of their logs."""
+        context = self.context if self.bulk_vm is None else replace(self.context, vm=self.bulk_vm)
+        run, journal = replace(self, context=context).start(journal)
+        logs = 0
+        try:
+            for tx in transactions:
+                self.check_time()
+                logs += len(run.apply(tx).logs)
+            run.settle()
+        finally:
+            run.abandon()
+        return run, journal, logs
 
 
 def trace_transaction(replay: Replay, index: int, tracer: TransactionTracer) -> Any:
@@ -64,9 +84,7 @@ def trace_transaction(replay: Replay, index: int, tracer: TransactionTracer) -> 
         logs = sum(len(receipt.logs) for receipt in replay.receipts[:index])
         _traced(replay, run, journal, transactions[index], tracer, logs)
         return tracer.result()
-    run, journal = replay.start()
-    logs = sum(len(run.apply(tx).logs) for tx in transactions[:index])
-    run.settle()
+    run, journal, logs = replay.run_through(transactions[:index])
     _traced(replay, run, journal, transactions[index], tracer, logs)
     return tracer.result()
 
@@ -143,9 +161,7 @@ def computed_access_list(replay: Replay) -> BlockAccessList | None:
     """
     if not replay.context.spec.access_lists:
         return None
-    run, _ = replay.start(ListingJournal(replay.view))
-    for tx in replay.block.transactions:
-        run.apply(tx)
+    run, _, _ = replay.run_through(replay.block.transactions, ListingJournal(replay.view))
     return run.finish(replay.block.withdrawals).access_list
 
 
@@ -170,10 +186,7 @@ def changes_before(replay: Replay, index: int) -> StateDiff:
     """The state changes of the block before transaction ``index``."""
     if replay.access_list is not None:
         return _listed_before(decode_access_list(replay.access_list), index, replay.view)
-    run, journal = replay.start()
-    for tx in replay.block.transactions[:index]:
-        run.apply(tx)
-    run.settle()
+    _, journal, _ = replay.run_through(replay.block.transactions[:index])
     return journal.diff()
 
 

@@ -32,7 +32,7 @@ from evmesh.node.rpc.api import Api
 from evmesh.node.rpc.block_lookup import require_state
 from evmesh.node.rpc.call_parameters import CallArgument
 from evmesh.node.rpc.errors import RESOURCE_NOT_FOUND, RpcError, invalid_params, refused
-from evmesh.node.rpc.eth_calls import TimedMachine, call_setup
+from evmesh.node.rpc.eth_calls import TimedMachine, TimedMachineWithTables, call_setup
 from evmesh.node.rpc.methods import Json, block_method, method
 from evmesh.node.rpc.parameters import BlockHash, BlockId, BlockNumber, Count, Tag
 from evmesh.node.rpc.trace_parameters import (
@@ -136,6 +136,8 @@ def make_replay(
         # who gives the operations asks what this node makes of the block, so everything runs
         access_list=chain.access_list_of(block.hash) if operations is None else None,
         receipts=chain.receipts_of(block.hash) or (),
+        bulk_vm=TimedMachineWithTables(api.backend.vm, deadline),
+        check_time=deadline.check,
     )
 
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 from evmesh.node.evm.frame import Frame, GasFloorReached
-from evmesh.node.evm.machine import FrameResult, MessageMachine, Tracer, VirtualMachine
+from evmesh.node.evm.machine import BlockTables, FrameResult, MessageMachine, Tracer, VirtualMachine
 from evmesh.node.evm.outcome import Outcome
 from evmesh.node.evm.spec import Spec
 from evmesh.node.evm.tracers.words import failure
@@ -58,6 +58,14 @@ class TimedMachine(MessageMachine):
         if not isinstance(self._machine, MessageMachine):
             return None
         return self._machine.run_message(*arguments, **options)
+
+
+class TimedMachineWithTables(TimedMachine):
+    """Also opens tables for a block. Its caller must check the deadline between the transactions on them."""
+
+    def open_block(self, *arguments: Any, **options: Any) -> BlockTables | None:
+        """The tables of the wrapped machine, if it has these."""
+        return self._machine.open_block(*arguments, **options) if isinstance(self._machine, MessageMachine) else None
 
 
 def call_setup(
