@@ -25,14 +25,13 @@ from typing import Any, Final, NamedTuple
 from evmesh.network.client import NodeClient
 from evmesh.network.cluster.capacity import TRANSFER_GAS
 from evmesh.network.failures import Failure
+from evmesh.network.page.portions import portion
 from evmesh.network.page.token_moves import WANTED, parties
 from evmesh.node.evm.addresses import create_address
 from evmesh.node.primitives.hexadecimal import from_data
 from evmesh.node.primitives.scalars import Address
 
 BLOCKS_PER_CALL: Final = 64
-TRANSACTIONS_PER_CALL: Final = 2_000
-"""Blocks are requested for about so many transactions at once, which limits the memory."""
 _PLACE_BITS: Final = 24
 _SCHEMA: Final = """
     CREATE TABLE IF NOT EXISTS blocks (number INTEGER PRIMARY KEY, hash BLOB NOT NULL);
@@ -72,7 +71,6 @@ class AccountIndex:
         self._first = first
         self._lock = threading.Lock()
         self._database: sqlite3.Connection | None = None
-        self._portion = 1
 
     def close(self) -> None:
         """Close the file."""
@@ -146,12 +144,12 @@ class AccountIndex:
     def _read_on(self, database: sqlite3.Connection, client: NodeClient, head: int) -> bool:
         """Add the next blocks. False if the node does not have them, or if its chain has changed meanwhile."""
         tip, parent = _tip(database, self._first)
-        numbers = range(tip + 1, min(head, tip + self._portion) + 1)
+        numbers = portion(client, range(tip + 1, min(head, tip + BLOCKS_PER_CALL) + 1))
         calls: list[tuple[str, list[Any]]] = [("eth_getBlockByNumber", [hex(number), True]) for number in numbers]
         calls += [("eth_getLogs", [{**WANTED, "fromBlock": hex(number), "toBlock": hex(number)}]) for number in numbers]
         answers = client.batch_outcomes(calls)
         inner = _moved_by_inner_calls(client, answers[: len(numbers)])
-        taken = transactions = 0
+        taken = False
         for number, block, logs in zip(numbers, answers, answers[len(numbers) :], strict=False):
             if not isinstance(block, dict) or (parent and from_data(block["parentHash"]) != parent):
                 break  # also if the node ended the batch early because it was too large
@@ -160,10 +158,8 @@ class AccountIndex:
             database.executemany("INSERT INTO touched VALUES (?, ?)", _touched(number, block["transactions"]))
             moved = [*_moved(number, block["hash"], logs)] if isinstance(logs, list) else []  # an error if too many
             database.executemany("INSERT OR IGNORE INTO moved VALUES (?, ?)", [*moved, *inner.get(number, ())])
-            taken, transactions = taken + 1, transactions + len(block["transactions"])
-        fitting = TRANSACTIONS_PER_CALL * taken // max(1, transactions)
-        self._portion = max(1, min(2 * taken, fitting, BLOCKS_PER_CALL))
-        return taken > 0
+            taken = True
+        return taken
 
 
 def _touched(number: int, transactions: list[Mapping[str, Any]]) -> Iterator[tuple[int, bytes]]:

@@ -12,6 +12,7 @@ from evmesh.network.accounts import Account, checksum_address
 from evmesh.network.client import NodeClient, RpcError
 from evmesh.network.cluster.run_directory import NetworkFile, RunDirectory
 from evmesh.network.page.decoding import Contract, Contracts, decoded, printable, signature_of
+from evmesh.network.page.portions import portion
 from evmesh.network.page.storage_layout import StorageReader
 from evmesh.network.provision import funded_accounts
 from evmesh.network.reverts import canonical_type
@@ -139,8 +140,11 @@ def _likely_keys(
     """Addresses that may be keys of mappings: those in the contract's last events, and the funded accounts."""
     found: dict[str, None] = {}
     read = 0
-    for last in range(head, max(-1, head - LOG_BLOCKS), -LOG_BLOCKS_PER_CALL):
-        query = {"address": address, "fromBlock": hex(max(0, last - LOG_BLOCKS_PER_CALL + 1)), "toBlock": hex(last)}
+    unread = range(head, max(-1, head - LOG_BLOCKS), -1)
+    while unread:
+        numbers = portion(client, unread[:LOG_BLOCKS_PER_CALL])
+        unread = unread[len(numbers) :]
+        query = {"address": address, "fromBlock": hex(numbers[-1]), "toBlock": hex(numbers[0])}
         try:
             logs = client.call("eth_getLogs", query)
         except RpcError:

@@ -6,7 +6,7 @@ import pytest
 
 from evmesh.network.client import NodeUnreachable
 from evmesh.network.failures import Failure
-from evmesh.network.page import account_index
+from evmesh.network.page import portions
 from evmesh.network.page.account_index import AccountIndex
 from evmesh.node.evm.addresses import create_address
 from evmesh.node.primitives.scalars import Address
@@ -54,6 +54,8 @@ class Chain:
         if method == "evmesh_balanceChanges":
             height = next(height for height in self.ether if self.hash_of(height) == number)
             return [["0x" + one.hex() for one in changed] for changed in self.ether[height]]
+        if method == "eth_getHeaderByNumber":
+            return {"gasUsed": hex(21_000 * len(self.blocks[int(number, 16)]))}
         assert method == "eth_getBlockByNumber"
         self.asked += 1
         height = int(number, 16)
@@ -172,18 +174,19 @@ def test_a_node_that_goes_away_half_way_leaves_the_index_whole(index):
 
 
 def test_portions_are_bounded_by_their_transactions(index, monkeypatch):
-    monkeypatch.setattr(account_index, "TRANSACTIONS_PER_CALL", 40)
-    chain, most = Chain([[transfer(ANN, BEN)] * 10 for _ in range(60)]), 0
+    monkeypatch.setattr(portions, "GAS_PER_CALL", 40 * 21_000)
+    chain, most = Chain([[]] * 100 + [[transfer(ANN, BEN)] * 10] * 60), 0
     answer = chain.batch_outcomes
 
     def counted(calls):
         nonlocal most
-        most = max(most, len(calls))
-        return answer(calls)
+        answers = answer(calls)
+        most = max(most, sum(len(one.get("transactions", ())) for one in answers if isinstance(one, dict)))
+        return answers
 
     chain.batch_outcomes = counted
     assert index.follow(chain, 60)
-    assert most == 8, "four blocks, and the tokens in them"
+    assert most == 40, "also where full blocks follow empty ones"
 
 
 def test_whoever_gives_or_gets_tokens_is_part_of_the_transaction(index):
