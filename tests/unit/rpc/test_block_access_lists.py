@@ -68,7 +68,7 @@ async def test_a_trace_from_the_list_is_the_one_after_running_what_came_before(
 
     ran: list[int] = []
     start = tracing.Replay.start
-    monkeypatch.setattr(tracing.Replay, "start", lambda replay: ran.append(1) or start(replay))  # type: ignore[func-returns-value]
+    monkeypatch.setattr(tracing.Replay, "start", lambda *given: ran.append(1) or start(*given))  # type: ignore[func-returns-value]
     await busy.ask("debug_traceTransaction", hashes[4])
     assert not ran
     monkeypatch.setattr(type(busy.chain), "access_list_of", lambda chain, block_hash: None)
