@@ -24,7 +24,7 @@ from evmesh.node.rpc.parameters import ParameterError, address, amount, data, fi
 from evmesh.node.state.account import decode_account
 from evmesh.node.state.view import account_key, slot_key
 from evmesh.node.trie.trie import Trie
-from evmesh.node.types.blocks import Block, Header
+from evmesh.node.types.blocks import Header
 from evmesh.node.types.decisions import Adopt, Keep, KeptBlock
 from evmesh.node.types.invalid import InvalidTransaction
 from evmesh.node.types.operations import (
@@ -58,7 +58,7 @@ async def dump_state(api: Api, with_history: bool = False) -> str:
 def _dump(chain: Chain, head: Header) -> str:
     """Compresses the JSON text piece by piece, because all of it would take many times the memory of a node."""
     compressed = io.BytesIO()
-    with gzip.GzipFile(fileobj=compressed, mode="wb", compresslevel=1, mtime=0) as file:
+    with gzip.GzipFile(fileobj=compressed, mode="wb", mtime=0) as file:
         file.writelines(_text(chain, head))
     return to_data(compressed.getvalue())
 
@@ -74,28 +74,27 @@ def _text(chain: Chain, head: Header) -> Iterator[bytes]:
         "prevrandao": to_data(head.prev_randao),
         "blob_excess_gas_and_price": {"excess_blob_gas": head.excess_blob_gas or 0, "blob_gasprice": 1},
     }
+    # at once, because users can go back to an earlier block during the dump
+    hashes = [block_hash for _, block_hash in chain.store.canonical_hashes(chain.first_number, head.number)]
+    with_transactions: list[Hash32] = []
+
+    def blocks() -> Iterator[Json]:
+        for block in filter(None, map(chain.block_by_hash, hashes)):
+            if block.transactions:
+                with_transactions.append(block.hash)
+            yield block_entry(block)
+
+    def transactions() -> Iterator[Json]:
+        for block in filter(None, map(chain.block_by_hash, with_transactions)):
+            yield from transaction_entries(chain, block)
+
     accounts = {to_data(address): account for address, account in _accounts(chain, head)}
     yield b'{"block":%b,"accounts":%b,' % (orjson.dumps(environment), orjson.dumps(accounts))
     yield b'"best_block_number":%d,"blocks":[' % head.number
-    hashes = _hashes_up_to(chain, head)
-    yield from _items(block_entry(block) for block in _blocks(chain, hashes))
+    yield from _items(blocks())
     yield b'],"transactions":['
-    yield from _items(entry for block in _blocks(chain, hashes) for entry in transaction_entries(chain, block))
+    yield from _items(transactions())
     yield b'],"historical_states":null}'
-
-
-def _hashes_up_to(chain: Chain, head: Header) -> list[Hash32]:
-    """The blocks up to ``head``, the oldest first. By their parents, because users can go back during the dump."""
-    hashes: list[Hash32] = []
-    header: Header | None = head
-    while header is not None and header.number >= chain.first_number:
-        hashes.append(header.hash)
-        header = chain.header_by_hash(header.parent_hash)
-    return hashes[::-1]
-
-
-def _blocks(chain: Chain, hashes: Sequence[Hash32]) -> Iterator[Block]:
-    return (block for block in map(chain.block_by_hash, hashes) if block is not None)
 
 
 def _items(entries: Iterable[Json]) -> Iterator[bytes]:
