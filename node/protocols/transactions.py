@@ -155,6 +155,7 @@ class TransactionExchange:
     def forget(self) -> None:
         """The latest decision went back to an earlier point or dropped transactions: the peers do not have them now."""
         self._undone_by = 0 if self._decided is None else self._decided()
+        self._outgoing = {tx_hash: tx for tx_hash, tx in self._outgoing.items() if tx_hash in self._pool}
         for peer in self._peers.values():
             peer.known = BoundedCache(KNOWN_PER_PEER_MAX)
 

@@ -103,6 +103,15 @@ def test_transactions_for_a_block_at_an_interval_travel_in_few_batches(at_interv
     assert max(left) <= 4, "only those that came while the nodes voted"
 
 
+def test_a_dropped_transaction_does_not_leave_with_the_next_batch(at_intervals: Simulation) -> None:
+    for nonce in range(2):  # the second one waits for the next batch
+        at_intervals.submit("n1", payment(at_intervals, 0, nonce))
+        at_intervals.run_for(1)
+    at_intervals.rpc("n1", "anvil_dropAllTransactions")
+    at_intervals.run_for(300)
+    assert [len(node.pool) for node in at_intervals.nodes.values()] == [0] * 4
+
+
 def test_an_ordered_block_has_the_transactions_that_gossip_has_not_brought_yet(at_intervals: Simulation) -> None:
     for nonce in range(130):
         at_intervals.submit("n1", payment(at_intervals, 0, nonce))
