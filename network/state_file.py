@@ -61,7 +61,7 @@ def _document(content: bytes, path: Path) -> object:
 def load(client: NodeClient, state: Json, warn: Callable[[str], None]) -> None:
     """Write the accounts of a ``read`` state to the network, and continue after its last block. Raises Failure."""
     for part in _parts((*_accounts(state["accounts"]), *_blocks(state, warn))):
-        client.call("anvil_loadState", to_data(gzip.compress(json.dumps(part).encode(), compresslevel=1)))
+        client.call("anvil_loadState", to_data(gzip.compress(json.dumps(part).encode(), compresslevel=6)))
 
 
 def _parts(pieces: Iterable[Json]) -> Iterator[Json]:
