@@ -1,10 +1,10 @@
 """The watch over real HTTP: it follows chains that grow, reorganise and restart, and sees each kind of lie."""
 
 import json
+import pickle
 import subprocess
 import sys
 import threading
-import tracemalloc
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
@@ -296,21 +296,14 @@ def busy_chain(length, each):
     return blocks
 
 
-def test_transactions_of_old_blocks_take_no_memory_even_if_a_node_is_behind(watched):
+def test_transactions_of_old_blocks_are_forgotten_even_if_a_node_is_behind(watched):
     _, watch, n0, n1 = watched
     watch.look()
-    blocks = busy_chain(8 * SUPPLY_BLOCKS, 100)
-    tracemalloc.start()
-    try:
-        for number in range(len(blocks)):
-            n0.blocks, n0.finalized = blocks[: number + 1], number
-            watch.look()
-            if number == 2 * SUPPLY_BLOCKS:
-                early = tracemalloc.get_traced_memory()[0]
-        grown = tracemalloc.get_traced_memory()[0] - early
-    finally:
-        tracemalloc.stop()
-    assert grown < 6 * SUPPLY_BLOCKS * 100 * 32, "less than their hashes"
+    n0.blocks = blocks = busy_chain(SUPPLY_BLOCKS + 2, 10)
+    n0.finalized = len(blocks) - 1
+    watch.look()
+    remembered = pickle.dumps((watch._contents, watch._judge))
+    assert [f"t{nonce}.".encode() in remembered for nonce in (0, 19, 20)] == [False, False, True]
     n1.blocks, n1.finalized = n0.blocks, n0.finalized
     watch.look()
     n1.blocks = [*blocks, block(len(blocks), blocks[-1]["hash"], transactions=[("t0.", 0)])]
