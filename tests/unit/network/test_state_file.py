@@ -10,7 +10,7 @@ from evmesh.network.failures import BadInput
 
 STATE = {"accounts": {"0x" + "aa" * 20: {"nonce": 1, "balance": "0x7", "code": "0x", "storage": {}}}}
 TEXT = json.dumps(STATE)
-PACKED = gzip.compress(TEXT.encode())
+PACKED = gzip.compress(TEXT.encode(), mtime=0)
 
 
 @pytest.mark.parametrize(
@@ -38,7 +38,7 @@ def test_a_state_in_each_form(tmp_path, content):
         (b"", "the file is empty"),
         (b'{"accounts": {},}', "remove the comma there"),
         (b"0x1f8", "odd length"),
-        (PACKED[:-9], "not a whole gzip file"),
+        pytest.param(PACKED[:-9], "not a whole gzip file", id="cut off"),
         (b'{"alloc": {}}', 'lacks the object "accounts"'),
         (b"[]", 'lacks the object "accounts"'),
     ],
