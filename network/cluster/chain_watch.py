@@ -30,7 +30,7 @@ BLOCKS_PER_LOOK: Final = 256
 """The maximum number of blocks for each node in one round."""
 CONTENT_PER_CALL: Final = 32
 TRANSACTIONS_PER_CALL: Final = 5_000
-"""One request is for at most so many blocks, and for about so many transactions."""
+"""A request asks for at most CONTENT_PER_CALL blocks, and for fewer if they may have more transactions than this."""
 KEPT_BLOCKS: Final = 2_048
 """Blocks that are older than this, counted from the lowest finalized one, are forgotten."""
 SUPPLY_SECONDS: Final = 4.0

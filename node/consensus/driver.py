@@ -456,7 +456,7 @@ class ConsensusDriver:
         # after an empty block, only work that came meanwhile is worth another one
         hopeful = bool(effect.block.transactions) or self._work_is_new
         self._work_reported = self._work_is_new = False
-        # the block may have done the work that is still to be reported
+        # a queued PoolHasWork may be about what this block has just decided; the next line looks again
         self._urgent = deque(event for event in self._urgent if not isinstance(event, PoolHasWork))
         if self._chain.wants_block(hopeful and any(True for _ in self._candidates(header, header.timestamp + 1))):
             self.pool_has_work(new=False)

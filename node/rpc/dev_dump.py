@@ -56,7 +56,7 @@ async def dump_state(api: Api, with_history: bool = False) -> str:
 
 
 def _dump(chain: Chain, head: Header) -> str:
-    """Compresses the JSON text piece by piece, because all of it would take many times the memory of a node."""
+    """Compress the JSON text piece by piece: the whole text can be larger than the rest of the node's memory."""
     compressed = io.BytesIO()
     with gzip.GzipFile(fileobj=compressed, mode="wb", mtime=0) as file:
         file.writelines(_text(chain, head))
@@ -74,7 +74,7 @@ def _text(chain: Chain, head: Header) -> Iterator[bytes]:
         "prevrandao": to_data(head.prev_randao),
         "blob_excess_gas_and_price": {"excess_blob_gas": head.excess_blob_gas or 0, "blob_gasprice": 1},
     }
-    # at once, because users can go back to an earlier block during the dump
+    # list the blocks first, because users can go back to an earlier one during the dump
     hashes = [block_hash for _, block_hash in chain.store.canonical_hashes(chain.first_number, head.number)]
     with_transactions: list[Hash32] = []
 

@@ -66,7 +66,7 @@ async def after_sending(api: Api, tx: Transaction) -> None:
 
 
 def show_when_included(api: Api, tx: Transaction) -> None:
-    """Log the same for a transaction that waits in the pool, once a block has it."""
+    """Once a block has this waiting transaction, log what it says and where it fails."""
     if api.backend.ledger is None:
         return
     api.dev.unshown[tx.hash] = None
@@ -104,7 +104,7 @@ def follow(api: Api) -> None:
 
 
 def _showing(api: Api, tx: Transaction, location: Location) -> Coroutine[Any, Any, None] | None:
-    """The work of executing a transaction of a block again. None for most: they neither fail nor say anything."""
+    """A coroutine that logs what a mined transaction says and where it fails. None if there is nothing to log."""
     receipts = api.backend.chain.receipts_of(location[0]) or ()
     failed = len(receipts) > location[1] and not receipts[location[1]].succeeded
     if not failed and not _may_speak(api, tx):

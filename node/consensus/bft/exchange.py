@@ -49,7 +49,7 @@ class Exchange:
         self._limit.forget(peer)
 
     def tell_status(self, peer: bytes | None, machine: RoundMachine) -> list[Effect]:
-        """Send this node's status to one peer or to all, unless the node executes a block that a peer has decided.
+        """Send this node's status to one peer or to all, unless the node is executing a decided block from a peer.
 
         Each peer would answer with that block and the next ones. A slow node would then spend its time on the copies.
         """
