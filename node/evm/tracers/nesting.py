@@ -1,4 +1,4 @@
-"""Prepares call trees for JSON: calls nest up to a thousand levels, and the JSON writer allows fewer."""
+"""Prepares traces for JSON: calls nest up to a thousand levels, and the JSON writer allows fewer."""
 
 from __future__ import annotations
 
@@ -10,6 +10,11 @@ from evmesh.node.evm.tracers.transaction_tracer import Json
 
 PLAIN_DEPTH_MAX: Final = 48
 """The levels of calls that the JSON writer gets as Python objects."""
+
+
+def to_json(value: Any) -> bytes:
+    """A part of a trace as JSON. It is a copy, because orjson's result keeps its whole buffer of 4 KB or more."""
+    return memoryview(orjson.dumps(value)).tobytes()
 
 
 def writable(trace: Any) -> Any:
@@ -27,7 +32,7 @@ def writable(trace: Any) -> Any:
         waiting.extend((child, depth + 1) for child in call.get("calls", ()))
     deep.sort(key=lambda entry: entry[1])
     for call, _ in reversed(deep):
-        call["calls"] = [orjson.Fragment(orjson.dumps(child)) for child in call.get("calls", ())]
+        call["calls"] = [orjson.Fragment(to_json(child)) for child in call.get("calls", ())]
         if not call["calls"]:
             del call["calls"]
     return trace

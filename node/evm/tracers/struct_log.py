@@ -13,6 +13,7 @@ from evmesh.node.evm.frame import Frame
 from evmesh.node.evm.message import Message
 from evmesh.node.evm.opcodes import Opcode
 from evmesh.node.evm.outcome import Halt, Outcome, Success
+from evmesh.node.evm.tracers.nesting import to_json
 from evmesh.node.evm.tracers.transaction_tracer import Budget, TransactionStart, TransactionTracer
 from evmesh.node.evm.tracers.words import failure, opcode_name
 from evmesh.node.primitives.frozen import frozen
@@ -130,7 +131,7 @@ class StructLog(TransactionTracer):
         refund: int = getattr(frame.host, "refund", 0) if self._opcode in REFUNDING else self._refund
         if refund:
             line["refund"] = refund
-        encoded = orjson.dumps(line)
+        encoded = to_json(line)
         self._budget.hold(len(encoded))
         self._size += len(encoded)
         self._lines.append(orjson.Fragment(encoded))

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import tracemalloc
 from typing import Any
 
 import orjson
 import pytest
 
 from evmesh.node.primitives.scalars import ETHER, Address
+from evmesh.node.rpc.debug import debug_trace_transaction
 from evmesh.node.types.blocks import decode_block
 
 RECURSIVE = Address(bytes.fromhex("e9" * 20))
@@ -130,6 +132,18 @@ async def test_a_trace_that_is_too_large_is_refused(devnet: Any, rpc: Any) -> No
     error = await devnet.error("debug_traceCall", request, "latest", {"timeout": "1ms"})
     assert error["code"] == -32000
     assert "timeout" in error["message"]
+
+
+async def test_the_steps_of_a_trace_take_little_more_memory_than_their_text(devnet: Any, rpc: Any) -> None:
+    sent = await mined(devnet, to=rpc.LOOPER, gas_limit=25_000)
+    tracemalloc.start()
+    try:
+        trace = await debug_trace_transaction(devnet.api, bytes.fromhex(sent[2:]))
+        of_tracers = tracemalloc.take_snapshot().filter_traces([tracemalloc.Filter(True, "*/tracers/*")])
+    finally:
+        tracemalloc.stop()
+    size = len(orjson.dumps(trace))
+    assert size < sum(block.size for block in of_tracers.traces) < 4 * size
 
 
 async def test_raw_bytes(devnet: Any, rpc: Any) -> None:
