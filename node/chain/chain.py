@@ -12,6 +12,7 @@ from typing import Final, ParamSpec, TypeVar
 
 from evmesh.node.chain.block_work import BlockWork
 from evmesh.node.chain.candidates import Candidate, Candidates
+from evmesh.node.chain.contents import Contents
 from evmesh.node.chain.feed import Feed
 from evmesh.node.chain.genesis import Genesis
 from evmesh.node.chain.ground import Ground
@@ -294,8 +295,12 @@ class Chain:
         """The canonical block hash at a height."""
         return self.store.canonical_hash(number)
 
+    def contents_of(self, block_hash: bytes) -> Contents | None:
+        """The transactions and receipts of a stored block, for reading some of them."""
+        return self.store.contents(block_hash)
+
     def receipts_of(self, block_hash: bytes) -> tuple[Receipt, ...] | None:
-        """The receipts of a stored block."""
+        """All receipts of a stored block, decoded."""
         return self.store.receipts(block_hash)
 
     def access_list_of(self, block_hash: bytes) -> bytes | None:

@@ -10,7 +10,7 @@ from evmesh.node.primitives.bounded_cache import BoundedCache
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import ZERO_HASH, Address, Hash32
 from evmesh.node.storage import schema
-from evmesh.node.types.blocks import Block, Header, bloom_of
+from evmesh.node.types.blocks import Header, bloom_of
 from evmesh.node.types.receipts import Log, bloom_bits
 
 SECTION_BLOCKS: Final = 1024
@@ -76,18 +76,16 @@ def logs_of_block(store: ChainStore, header: Header, wanted: LogFilter) -> list[
 
 
 def _matching_logs(store: ChainStore, header: Header, wanted: LogFilter) -> list[FoundLog]:
+    contents = store.contents(header.hash)
+    if contents is None:
+        return []
     found: list[FoundLog] = []
-    # transfer logs (EIP-7708) fill the bloom filter, so most blocks may match: read transactions only for a match
-    block: Block | None = None
-    log_index = 0
-    for index, receipt in enumerate(store.receipts(header.hash) or ()):
-        for log in receipt.logs:
-            if wanted.matches(log):
-                block = block or store.block(header.hash)
-                if block is None:
-                    return found
-                found.append(FoundLog(log, log_index, index, block.transactions[index].hash, header))
-            log_index += 1
+    # a large block fills its bloom filter, and so do transfer logs (EIP-7708): most blocks have few matches or none
+    for index in contents.may_have((wanted.addresses, *wanted.topics)):
+        matching = [(place, log) for place, log in enumerate(contents.receipts[index].logs) if wanted.matches(log)]
+        if matching:
+            first, tx_hash = contents.first_log_index(index), contents.transaction_hash(index)
+            found += [FoundLog(log, first + place, index, tx_hash, header) for place, log in matching]
     return found
 
 

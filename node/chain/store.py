@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
+from evmesh.node.chain.contents import Contents, PackedContents
 from evmesh.node.chain.ground import Ground, decode_ground
 from evmesh.node.chain.transaction_index import TransactionIndex
 from evmesh.node.crypto.hashes import keccak256
@@ -19,7 +20,7 @@ from evmesh.node.storage import schema
 from evmesh.node.storage.database import Batch, Database
 from evmesh.node.types.blocks import Block, Header, decode_body, decode_header, packed_block
 from evmesh.node.types.operations import MalformedOperations, Operation, decode_operations, encode_operations
-from evmesh.node.types.receipts import Receipt, decode_receipts, encode_receipts
+from evmesh.node.types.receipts import Receipt, encode_receipts
 from evmesh.node.types.transactions import known_senders, restore_senders
 
 CACHED_HEADERS: Final = 1024
@@ -27,9 +28,9 @@ CANONICAL_KEPT: Final = 256
 """The newest canonical headers, which can be found by number without the database."""
 NAMED_KEPT: Final = 4_096
 CACHED_TRANSACTIONS: Final = 4_096
-"""Transactions in all cached blocks, and receipts in all cached lists of receipts (about 1 KB each)."""
+"""Transactions in all cached blocks, and as many in all cached contents (about 1 KB each)."""
 REMEMBERED_TRANSACTIONS_MAX: Final = CACHED_TRANSACTIONS // 2
-"""Nodes cache a larger block only if a client reads it. Two such blocks can take 25 MB."""
+"""Nodes cache a larger block only if somebody reads it. Decoded, two such blocks can take 25 MB."""
 STATE_FROM: Final = "state-from"
 BLOCKS_FROM: Final = "blocks-from"
 
@@ -38,12 +39,12 @@ class CorruptDatabase(RuntimeError):
     """Data that must be in the database is missing or malformed. The node must stop."""
 
 
-def _weight_of_block(block: Block) -> int:
+def _weight(block: Block | Contents) -> int:
     return len(block.transactions) + 4
 
 
-def _weight_of_receipts(receipts: tuple[Receipt, ...]) -> int:
-    return len(receipts) + 4
+def _damaged_senders(block_hash: bytes) -> CorruptDatabase:
+    return CorruptDatabase(f"the senders of block 0x{block_hash.hex()} are damaged")
 
 
 class ChainStore:
@@ -58,10 +59,8 @@ class ChainStore:
         self._canonical: dict[int, Header] = {}
         """Only ``note_canonical`` changes it, so that no reader can bring back what a reorganisation removed."""
         self._headers: BoundedCache[bytes, Header] = BoundedCache(CACHED_HEADERS)
-        self._blocks: BoundedCache[bytes, Block] = BoundedCache(CACHED_TRANSACTIONS, _weight_of_block)
-        self._receipts: BoundedCache[bytes, tuple[Receipt, ...]] = BoundedCache(
-            CACHED_TRANSACTIONS, _weight_of_receipts
-        )
+        self._blocks: BoundedCache[bytes, Block] = BoundedCache(CACHED_TRANSACTIONS, _weight)
+        self._contents: BoundedCache[bytes, Contents] = BoundedCache(CACHED_TRANSACTIONS, _weight)
         self.named: dict[Address, None] = {}
         """Accounts whose addresses the database has by their hashes (``preimages``), so they need not be written."""
         self._steps = 0
@@ -95,7 +94,7 @@ class ChainStore:
                 try:
                     restore_senders(block.transactions, senders)
                 except ValueError:
-                    raise CorruptDatabase(f"the senders of block 0x{block_hash.hex()} are damaged") from None
+                    raise _damaged_senders(block_hash) from None
             self._blocks.put(block_hash, block)
         return block
 
@@ -107,21 +106,29 @@ class ChainStore:
         header, raw = self.header(block_hash), self.database.get(schema.body(block_hash))
         return None if header is None or raw is None else packed_block(header, raw)
 
-    def receipts(self, block_hash: bytes) -> tuple[Receipt, ...] | None:
-        """The receipts of a stored block."""
-        receipts = self._receipts.get(block_hash)
-        if receipts is None:
-            raw = self.database.get(schema.receipts(block_hash))
-            if raw is None:
+    def contents(self, block_hash: bytes) -> Contents | None:
+        """The transactions and receipts of a stored block. Raises CorruptDatabase."""
+        contents = self._contents.get(block_hash)
+        if contents is None:
+            header, get = self.header(block_hash), self.database.get
+            body, receipts = get(schema.body(block_hash)), get(schema.receipts(block_hash))
+            if header is None or body is None or receipts is None:
                 return None
-            self._receipts.make_room()
-            receipts = decode_receipts(raw)
-            self._receipts.put(block_hash, receipts)
-        return receipts
+            self._contents.make_room()
+            contents = PackedContents(header, body, get(schema.senders(block_hash)), receipts)
+            if not contents.senders_fit:
+                raise _damaged_senders(block_hash)
+            self._contents.put(block_hash, contents)
+        return contents
+
+    def receipts(self, block_hash: bytes) -> tuple[Receipt, ...] | None:
+        """All receipts of a stored block, decoded."""
+        contents = self.contents(block_hash)
+        return None if contents is None else tuple(contents.receipts)
 
     def is_cached(self, block_hash: bytes) -> bool:
-        """Whether a block and its receipts can be read without decoding them."""
-        return self._blocks.get(block_hash) is not None and self._receipts.get(block_hash) is not None
+        """Whether the contents of a block are in memory."""
+        return self._contents.get(block_hash) is not None
 
     def access_list(self, block_hash: bytes) -> bytes | None:
         """RLP of the access list of a stored block; None before EIP-7928."""
@@ -272,7 +279,7 @@ class ChainStore:
         """Drop a deleted block from the caches."""
         self._headers.drop(block_hash)
         self._blocks.drop(block_hash)
-        self._receipts.drop(block_hash)
+        self._contents.drop(block_hash)
 
     def remember(self, block: Block, receipts: tuple[Receipt, ...]) -> None:
         """Cache a block that was just written. A very large one is only cached if somebody reads it."""
@@ -280,7 +287,7 @@ class ChainStore:
         self._headers.put(block_hash, block.header)
         if len(receipts) <= REMEMBERED_TRANSACTIONS_MAX:
             self._blocks.put(block_hash, block)
-            self._receipts.put(block_hash, receipts)
+            self._contents.put(block_hash, Contents(block, receipts))
 
     def stage_state(self, batch: Batch, nodes: dict[Hash32, bytes], codes: dict[Hash32, bytes]) -> None:
         """Store new trie nodes and contract codes."""

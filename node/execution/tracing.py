@@ -44,7 +44,7 @@ class Replay:
     """The state changes that consensus prescribed before the transactions."""
     access_list: bytes | None = None
     """The block's access list (EIP-7928). With it, a trace needs no execution of the earlier transactions."""
-    receipts: tuple[Receipt, ...] = ()
+    receipts: Sequence[Receipt] = ()
     """The block's receipts, given together with ``access_list``."""
     bulk_vm: VirtualMachine | None = None
     """A faster machine for ``run_through``, which may keep the state in its own tables."""

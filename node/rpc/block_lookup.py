@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-import asyncio
+from collections.abc import Sequence
 from typing import Final
 
 from evmesh.node.chain.chain import Chain
+from evmesh.node.chain.contents import Contents
 from evmesh.node.crypto.hashes import EMPTY_TRIE_ROOT
 from evmesh.node.execution.fees import block_blob_base_fee, excess_blob_gas
-from evmesh.node.primitives.bounded_cache import BoundedCache
 from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.primitives.scalars import ZERO_ADDRESS, Hash32
+from evmesh.node.rpc import encoding
 from evmesh.node.rpc.backend import canonical
-from evmesh.node.rpc.encoding import BlockReceipts
 from evmesh.node.rpc.errors import refused
 from evmesh.node.rpc.methods import Json
 from evmesh.node.rpc.parameters import BlockHash, BlockId, BlockNumber, Tag
@@ -26,8 +26,6 @@ INLINE_TRANSACTIONS_MAX: Final = 128
 """A larger block is encoded in a worker thread, because senders may have to be recovered (50 µs each)."""
 INLINE_GAS_MAX: Final = 21_000 * INLINE_TRANSACTIONS_MAX
 """The receipts of a block that has used more gas are read in a worker thread."""
-RECEIPT_TRANSACTIONS_KEPT: Final = 4_096
-"""Cached receipts of all blocks together. The chain's cache often has the same objects."""
 
 
 class BlockLookup:
@@ -37,10 +35,6 @@ class BlockLookup:
         self._chain = chain
         self._pending = pending
         self._lane = lane
-        self._reading = asyncio.Lock()
-        self._receipts: BoundedCache[Hash32, BlockReceipts] = BoundedCache(
-            RECEIPT_TRANSACTIONS_KEPT, lambda receipts: len(receipts) + 16
-        )
 
     def number(self, block: BlockNumber) -> int:
         """The height of a tag or number. ``pending`` is one above the head."""
@@ -98,6 +92,15 @@ class BlockLookup:
             return Block(header, (), (), () if header.withdrawals_root is not None else None)
         return self._chain.block_by_hash(header.hash)
 
+    def contents(self, block: BlockId) -> Contents | None:
+        """As ``block``, for reading only a part of it."""
+        header = None if block is Tag.PENDING else self.find(block)
+        stored = None if header is None else self._chain.contents_of(header.hash)
+        if stored is not None:
+            return stored
+        found = self.block(block)  # the pending block, or a candidate
+        return None if found is None else Contents(found)
+
     def mined(self, block: BlockId) -> Block:
         """The block; the pending one does not count. Raises RpcError with geth's messages."""
         found = None if block is Tag.PENDING else self.block(block)
@@ -106,10 +109,10 @@ class BlockLookup:
             raise refused("block not found" if isinstance(block, Tag) else f"block {name} not found")
         return found
 
-    def transaction(self, transaction_hash: Hash32) -> tuple[Block, int] | None:
+    def transaction(self, transaction_hash: Hash32) -> tuple[Contents, int] | None:
         """The block of a mined transaction, and the transaction's index in it; None if there is none."""
         location = self._chain.transaction_location(transaction_hash)
-        block = None if location is None else self._chain.block_by_hash(location[0])
+        block = None if location is None else self._chain.contents_of(location[0])
         return None if location is None or block is None else (block, location[1])
 
     def state(self, block: BlockId) -> tuple[Header, StateView]:
@@ -161,36 +164,22 @@ class BlockLookup:
         """The blob base fee of this block in wei; None if its fork has no blobs."""
         return None if header.excess_blob_gas is None else block_blob_base_fee(header, self._chain.spec_for(header))
 
-    async def receipts(self, header: Header) -> BlockReceipts | None:
-        """The receipts of a stored block. They are cached, because many clients poll for receipts."""
-        found = self.receipts_at_once(header)
-        if found is not None:
-            return found
-        async with self._reading:  # of many requests for the same block, only the first reads it
-            return self._receipts.get(header.hash) or await self._lane.run(self._read_receipts, header)
+    def receipt(self, contents: Contents, index: int) -> Json:
+        """One receipt of a stored block as JSON."""
+        return encoding.receipt(contents, index, self.blob_base_fee)
 
-    async def all_receipts(self, header: Header) -> list[Json] | None:
-        """The same, as JSON."""
-        found = await self.receipts(header)
-        if found is None:
+    async def receipts(self, header: Header, indexes: Sequence[int] | None = None) -> list[Json] | None:
+        """These receipts of a block as JSON, by default all. None if the block is not stored."""
+        if header.gas_used <= INLINE_GAS_MAX:
+            return self._receipts(header, indexes)
+        return await self._lane.run(self._receipts, header, indexes)
+
+    def _receipts(self, header: Header, indexes: Sequence[int] | None) -> list[Json] | None:
+        contents = self._chain.contents_of(header.hash)
+        if contents is None:
             return None
-        return await self._lane.run(found.all) if len(found) > INLINE_TRANSACTIONS_MAX else found.all()
-
-    def receipts_at_once(self, header: Header) -> BlockReceipts | None:
-        """As ``receipts``, without a wait. None if the block is large and not cached, or if there are none."""
-        found = self._receipts.get(header.hash)
-        if found is None and (header.gas_used <= INLINE_GAS_MAX or self._chain.store.is_cached(header.hash)):
-            return self._read_receipts(header)
-        return found
-
-    def _read_receipts(self, header: Header) -> BlockReceipts | None:
-        self._receipts.make_room()
-        block, receipts = self._chain.block_by_hash(header.hash), self._chain.receipts_of(header.hash)
-        if block is None or receipts is None:
-            return None
-        found = BlockReceipts(block, receipts, self.blob_base_fee(header))
-        self._receipts.put(header.hash, found)
-        return found
+        chosen = range(len(contents.receipts)) if indexes is None else indexes
+        return [self.receipt(contents, index) for index in chosen]
 
 
 def require_state(chain: Chain, header: Header) -> None:

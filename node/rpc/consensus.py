@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from evmesh.node.chain.chain import Chain
+from evmesh.node.chain.contents import Contents
 from evmesh.node.evm.native import choice
 from evmesh.node.p2p.peer import PeerInfo
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
@@ -16,7 +17,7 @@ from evmesh.node.rpc.errors import invalid_params, refused
 from evmesh.node.rpc.methods import Json, method
 from evmesh.node.rpc.net import client_version
 from evmesh.node.rpc.parameters import BlockId, BlockNumber, Tag
-from evmesh.node.types.blocks import Block, Header
+from evmesh.node.types.blocks import Header
 
 STATE_ROOTS_MAX: Final = 1_024
 BLOCKS_MAX: Final = 1_024
@@ -204,7 +205,7 @@ def state_roots(api: Api, first: BlockNumber, last: BlockNumber = Tag.LATEST) ->
 @method("evmesh_blockSummary")
 async def block_summary(api: Api, block: BlockId) -> Json | None:
     """What the judge compares: a block's hashes and gas, and [hash, sender, nonce] of each transaction; or null."""
-    found = api.blocks.block(block)
+    found = api.blocks.contents(block)
     if found is None:
         return None
     return (
@@ -212,7 +213,7 @@ async def block_summary(api: Api, block: BlockId) -> Json | None:
     )
 
 
-def _summary(block: Block) -> Json:
+def _summary(block: Contents) -> Json:
     header = block.header
     return _mark(header) | {
         "parentHash": to_data(header.parent_hash),

@@ -116,6 +116,7 @@ def make_replay(
     ``state``: the root of another state to begin with. On development chains users change the state between blocks.
     """
     chain = api.backend.chain
+    stored = chain.contents_of(block.hash)
     if block.number == chain.first_number:
         raise refused("genesis is not traceable")
     parent = chain.header_by_hash(block.header.parent_hash)
@@ -135,7 +136,7 @@ def make_replay(
         operations=chain.operations_of(block.hash) if operations is None else operations,
         # who gives the operations asks what this node makes of the block, so everything runs
         access_list=chain.access_list_of(block.hash) if operations is None else None,
-        receipts=chain.receipts_of(block.hash) or (),
+        receipts=() if stored is None else stored.receipts,
         bulk_vm=TimedMachineWithTables(api.backend.vm, deadline),
         check_time=deadline.check,
     )
@@ -155,7 +156,7 @@ def find_transaction(api: Api, transaction_hash: Hash32) -> tuple[Block, int]:
     found = api.blocks.transaction(transaction_hash)
     if found is None:
         raise refused("transaction not found")
-    return found
+    return api.blocks.mined(BlockHash(found[0].header.hash)), found[1]
 
 
 @block_method("debug_traceBlockByNumber", "debug_traceBlockByHash")

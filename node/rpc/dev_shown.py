@@ -105,7 +105,8 @@ def follow(api: Api) -> None:
 
 def _showing(api: Api, tx: Transaction, location: Location) -> Coroutine[Any, Any, None] | None:
     """A coroutine that logs what a mined transaction says and where it fails. None if there is nothing to log."""
-    receipts = api.backend.chain.receipts_of(location[0]) or ()
+    contents = api.backend.chain.contents_of(location[0])
+    receipts = () if contents is None else contents.receipts
     failed = len(receipts) > location[1] and not receipts[location[1]].succeeded
     if not failed and not _may_speak(api, tx):
         return None

@@ -7,18 +7,17 @@ of a pending transaction. Addresses are lower-case; only the keys of txpool_cont
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from itertools import accumulate
 
+from evmesh.node.chain.contents import Contents
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.evm.addresses import create_address
 from evmesh.node.evm.spec import GAS_PER_BLOB
-from evmesh.node.execution.block import block_size
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.rpc.methods import Json
 from evmesh.node.types.access_lists import BlockAccessList, Changes
 from evmesh.node.types.blocks import HEADER_FIELDS, Block, Header, Withdrawal
-from evmesh.node.types.receipts import Log, Receipt
+from evmesh.node.types.receipts import Log
 from evmesh.node.types.transactions import (
     BLOB,
     FEE_MARKET,
@@ -63,15 +62,15 @@ def header(value: Header) -> Json:
     return answer
 
 
-def block(value: Block, full_transactions: bool) -> Json:
+def block(value: Contents, full_transactions: bool) -> Json:
     """A block with transaction hashes, or with whole transactions."""
     answer = header(value.header)
-    answer["size"] = to_quantity(block_size(value))
+    answer["size"] = to_quantity(value.size)
     answer["uncles"] = [to_data(ommer.hash) for ommer in value.ommers]
     if full_transactions:
         answer["transactions"] = [mined_transaction(value, index) for index in range(len(value.transactions))]
     else:
-        answer["transactions"] = [to_data(tx.hash) for tx in value.transactions]
+        answer["transactions"] = list(map(to_data, value.transaction_hashes))
     if value.withdrawals is not None:
         answer["withdrawals"] = [withdrawal(item) for item in value.withdrawals]
     return answer
@@ -175,12 +174,12 @@ def pending_transaction(tx: Transaction) -> Json:
     return _transaction(tx, tx.max_fee_per_gas)
 
 
-def mined_transaction(where: Block, index: int) -> Json:
+def mined_transaction(where: Contents, index: int) -> Json:
     """A transaction in a block. ``gasPrice`` is the effective gas price."""
     tx = where.transactions[index]
     answer = _transaction(tx, tx.effective_gas_price(where.header.base_fee_per_gas or 0))
-    answer["blockHash"] = to_data(where.hash)
-    answer["blockNumber"] = to_quantity(where.number)
+    answer["blockHash"] = to_data(where.header.hash)
+    answer["blockNumber"] = to_quantity(where.header.number)
     answer["blockTimestamp"] = to_quantity(where.header.timestamp)
     answer["transactionIndex"] = to_quantity(index)
     return answer
@@ -205,48 +204,32 @@ def log(value: Log, where: Header, transaction_hash: Hash32, index: int, log_ind
     }
 
 
-class BlockReceipts:
-    """The receipts of a block, with fields of their transactions. Converts each one when it is asked for."""
-
-    def __init__(self, block: Block, receipts: Sequence[Receipt], blob_base_fee: int | None) -> None:
-        """``blob_base_fee``: wei per blob gas."""
-        self._block = block
-        self._receipts = receipts
-        self._blob_base_fee = blob_base_fee
-        self._logs_before = [0, *accumulate(len(receipt.logs) for receipt in receipts)]
-
-    def __len__(self) -> int:
-        return len(self._receipts)
-
-    def all(self) -> list[Json]:
-        """All receipts."""
-        return [self[index] for index in range(len(self))]
-
-    def __getitem__(self, index: int) -> Json:
-        where, tx, receipt = self._block.header, self._block.transactions[index], self._receipts[index]
-        tx_hash, gas_before = tx.hash, self._receipts[index - 1].cumulative_gas_used if index else 0
-        logs = enumerate(receipt.logs, self._logs_before[index])
-        answer: Json = {
-            "blockHash": to_data(where.hash),
-            "blockNumber": to_quantity(where.number),
-            "contractAddress": to_data(create_address(tx.sender, tx.nonce)) if tx.to is None else None,
-            "cumulativeGasUsed": to_quantity(receipt.cumulative_gas_used),
-            "effectiveGasPrice": to_quantity(tx.effective_gas_price(where.base_fee_per_gas or 0)),
-            "from": to_data(tx.sender),
-            "gasUsed": to_quantity(receipt.cumulative_gas_used - gas_before),
-            "logs": [log(item, where, tx_hash, index, log_index) for log_index, item in logs],
-            "logsBloom": to_data(receipt.bloom),
-            "to": optional_data(tx.to),
-            "transactionHash": to_data(tx_hash),
-            "transactionIndex": to_quantity(index),
-            "type": to_quantity(FEE_MARKET if receipt.type == UNSIGNED else receipt.type),
-        }
-        if isinstance(receipt.status_or_root, bytes):
-            answer["root"] = to_data(receipt.status_or_root)
-        else:
-            answer["status"] = to_quantity(receipt.status_or_root)
-        if tx.type == BLOB:
-            answer["blobGasUsed"] = to_quantity(GAS_PER_BLOB * len(tx.blob_versioned_hashes))
-            if self._blob_base_fee is not None:
-                answer["blobGasPrice"] = to_quantity(self._blob_base_fee)
-        return answer
+def receipt(block: Contents, index: int, blob_base_fee: Callable[[Header], int | None]) -> Json:
+    """A receipt, with fields of its transaction. ``blob_base_fee`` returns a block's price of blob gas in wei."""
+    where, tx, value = block.header, block.transactions[index], block.receipts[index]
+    tx_hash = tx.hash
+    logs = enumerate(value.logs, block.first_log_index(index))
+    answer: Json = {
+        "blockHash": to_data(where.hash),
+        "blockNumber": to_quantity(where.number),
+        "contractAddress": to_data(create_address(tx.sender, tx.nonce)) if tx.to is None else None,
+        "cumulativeGasUsed": to_quantity(value.cumulative_gas_used),
+        "effectiveGasPrice": to_quantity(tx.effective_gas_price(where.base_fee_per_gas or 0)),
+        "from": to_data(tx.sender),
+        "gasUsed": to_quantity(block.gas_used(index)),
+        "logs": [log(item, where, tx_hash, index, log_index) for log_index, item in logs],
+        "logsBloom": to_data(value.bloom),
+        "to": optional_data(tx.to),
+        "transactionHash": to_data(tx_hash),
+        "transactionIndex": to_quantity(index),
+        "type": to_quantity(FEE_MARKET if value.type == UNSIGNED else value.type),
+    }
+    if isinstance(value.status_or_root, bytes):
+        answer["root"] = to_data(value.status_or_root)
+    else:
+        answer["status"] = to_quantity(value.status_or_root)
+    if tx.type == BLOB:
+        answer["blobGasUsed"] = to_quantity(GAS_PER_BLOB * len(tx.blob_versioned_hashes))
+        if (price := blob_base_fee(where)) is not None:
+            answer["blobGasPrice"] = to_quantity(price)
+    return answer

@@ -50,7 +50,7 @@ def syncing(api: Api) -> bool | Json:
 @block_method("eth_getBlockByNumber", "eth_getBlockByHash")
 async def get_block(api: Api, block: BlockNumber, full: bool = False) -> Json | None:
     """A block; null if there is none. With ``evmesh up --dev`` the pending one has no hash yet."""
-    found = api.blocks.block(block)
+    found = api.blocks.contents(block)
     if found is None:
         return None
     if full and len(found.transactions) > INLINE_TRANSACTIONS_MAX:
@@ -70,7 +70,7 @@ def get_header(api: Api, block: BlockNumber) -> Json | None:
 @block_method("eth_getBlockTransactionCountByNumber", "eth_getBlockTransactionCountByHash")
 def transaction_count(api: Api, block: BlockNumber) -> str | None:
     """The number of transactions in a block."""
-    found = api.blocks.block(block)
+    found = api.blocks.contents(block)
     return None if found is None else to_quantity(len(found.transactions))
 
 
@@ -92,14 +92,14 @@ def _access_list(encoded: bytes) -> list[Json]:
 @block_method("eth_getUncleCountByBlockNumber", "eth_getUncleCountByBlockHash")
 def uncle_count(api: Api, block: BlockNumber) -> str | None:
     """The number of uncles of a block (0 since the Merge)."""
-    found = api.blocks.block(block)
+    found = api.blocks.contents(block)
     return None if found is None else to_quantity(len(found.ommers))
 
 
 @block_method("eth_getUncleByBlockNumberAndIndex", "eth_getUncleByBlockHashAndIndex")
 def uncle(api: Api, block: BlockNumber, index: int) -> Json | None:
     """An uncle of a block; null if there is none."""
-    found = api.blocks.block(block)
+    found = api.blocks.contents(block)
     return None if found is None or index >= len(found.ommers) else encoding.uncle(found.ommers[index])
 
 
@@ -109,4 +109,4 @@ async def get_block_receipts(api: Api, block: BlockId) -> list[Json] | None:
     if block is Tag.PENDING:
         return []
     header = api.blocks.find(block)
-    return None if header is None else await api.blocks.all_receipts(header)
+    return None if header is None else await api.blocks.receipts(header)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Annotated, Final
 
+from evmesh.node.chain.contents import Contents
 from evmesh.node.evm.outcome import Revert, Success
 from evmesh.node.evm.tracers.words import failure
 from evmesh.node.execution.geth_words import geth_message
@@ -162,7 +163,7 @@ def _simulate(setup: SimulationSetup, request: SimulationRequest) -> list[Json]:
 
 def _block_json(result: SimulatedResult, full_transactions: bool) -> Json:
     block = result.block
-    answer = encoding.block(block, full_transactions)
+    answer = encoding.block(Contents(block), full_transactions)
     if full_transactions:
         for shown, tx in zip(answer["transactions"], block.transactions, strict=True):
             if tx.type == LEGACY:

@@ -10,6 +10,7 @@ from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.primitives.scalars import Hash32
 from evmesh.node.rpc import encoding
 from evmesh.node.rpc.api import Api
+from evmesh.node.rpc.block_lookup import INLINE_GAS_MAX
 from evmesh.node.rpc.dev_shown import after_sending, show_when_included
 from evmesh.node.rpc.errors import RpcError, refused
 from evmesh.node.rpc.methods import Json, block_method, method
@@ -134,14 +135,14 @@ def get_raw_transaction_by_hash(api: Api, transaction_hash: Hash32) -> str | Non
 @block_method("eth_getTransactionByBlockNumberAndIndex", "eth_getTransactionByBlockHashAndIndex")
 def get_transaction_at(api: Api, block: BlockNumber, index: int) -> Json | None:
     """A transaction by its index in a block; null if there is none."""
-    found = api.blocks.block(block)
+    found = api.blocks.contents(block)
     return None if found is None or index >= len(found.transactions) else encoding.mined_transaction(found, index)
 
 
 @block_method("eth_getRawTransactionByBlockNumberAndIndex", "eth_getRawTransactionByBlockHashAndIndex")
 def get_raw_transaction_at(api: Api, block: BlockNumber, index: int) -> str | None:
     """An encoded transaction by its index in a block; null if there is none."""
-    found = api.blocks.block(block)
+    found = api.blocks.contents(block)
     return None if found is None or index >= len(found.transactions) else to_data(found.transactions[index].encode())
 
 
@@ -152,10 +153,12 @@ def get_transaction_receipt(api: Api, transaction_hash: Hash32) -> Json | Corout
     header = None if location is None else api.backend.chain.header_by_hash(location[0])
     if location is None or header is None:
         return None
-    receipts = api.blocks.receipts_at_once(header)
-    return _receipt_later(api, header, location[1]) if receipts is None else receipts[location[1]]
+    if header.gas_used > INLINE_GAS_MAX and not api.backend.chain.store.is_cached(header.hash):
+        return _receipt_later(api, header, location[1])
+    contents = api.backend.chain.contents_of(header.hash)
+    return None if contents is None else api.blocks.receipt(contents, location[1])
 
 
 async def _receipt_later(api: Api, header: Header, index: int) -> Json | None:
-    receipts = await api.blocks.receipts(header)
-    return None if receipts is None else receipts[index]
+    receipts = await api.blocks.receipts(header, [index])
+    return None if receipts is None else receipts[0]

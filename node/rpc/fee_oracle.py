@@ -6,12 +6,13 @@ from collections.abc import Sequence
 from typing import Final
 
 from evmesh.node.chain.chain import Chain
+from evmesh.node.chain.contents import Contents
 from evmesh.node.evm.spec import GAS_PER_BLOB
 from evmesh.node.execution.fees import block_blob_base_fee
 from evmesh.node.primitives.bounded_cache import BoundedCache
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Hash32
-from evmesh.node.types.blocks import Block, Header
+from evmesh.node.types.blocks import Header
 
 SAMPLED_BLOCKS: Final = 20
 SAMPLED_TIPS_PER_BLOCK: Final = 3
@@ -61,6 +62,12 @@ def fees_paid(paid: list[tuple[int, int]]) -> BlockFees:
     return BlockFees(tuple(gas_by_tip.items()), tuple(tip for tip, _ in paid[:SAMPLED_TIPS_PER_BLOCK]))
 
 
+def _paid_in(block: Contents) -> BlockFees:
+    fee = block.header.base_fee_per_gas or 0
+    paying = ((index, tx) for index, tx in enumerate(block.transactions) if not tx.is_free)
+    return fees_paid([(tx.effective_gas_price(fee) - fee, block.gas_used(index)) for index, tx in paying])
+
+
 class FeeOracle:
     """Reads the tips of stored blocks and caches them."""
 
@@ -96,23 +103,10 @@ class FeeOracle:
         key = header.hash
         fees = self._fees.get(key)
         if fees is None:
-            block = self._chain.block_by_hash(key) if header.gas_used else None
-            fees = BlockFees() if block is None else self._read(block)
+            block = self._chain.contents_of(key) if header.gas_used else None
+            fees = BlockFees() if block is None else _paid_in(block)
             self._fees.put(key, fees)
         return fees
-
-    def _read(self, block: Block) -> BlockFees:
-        receipts = self._chain.receipts_of(block.hash)
-        if receipts is None:
-            return BlockFees()
-        fee = block.header.base_fee_per_gas or 0
-        paid: list[tuple[int, int]] = []
-        before = 0
-        for tx, receipt in zip(block.transactions, receipts, strict=True):
-            if not tx.is_free:
-                paid.append((tx.effective_gas_price(fee) - fee, receipt.cumulative_gas_used - before))
-            before = receipt.cumulative_gas_used
-        return fees_paid(paid)
 
     # --- per block ---
 

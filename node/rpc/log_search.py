@@ -46,7 +46,7 @@ class LogSearch:
         """The matching logs of one block or of a range, whose ends default to ``latest``. Raises RpcError."""
         if criteria.block_hash is not None:
             header = self._chain.header_by_hash(criteria.block_hash)
-            if header is None or self._chain.receipts_of(criteria.block_hash) is None:
+            if header is None or self._chain.contents_of(criteria.block_hash) is None:
                 raise refused("unknown block")
             blocks: Iterator[list[FoundLog]] = map(self._chain.logs_of_block, [header], [criteria.wanted])
         elif self._on_demand and self._height(criteria.first) > min(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from evmesh.node.chain.contents import Contents
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.rpc import encoding
@@ -15,7 +16,6 @@ from evmesh.node.rpc.methods import Json, block_method, method
 from evmesh.node.rpc.parameters import Amount, BlockId, Tag
 from evmesh.node.rpc.trace import CALLS, sender_and_receiver, trace_block
 from evmesh.node.state.account import EMPTY_ACCOUNT
-from evmesh.node.types.blocks import Block
 
 API_LEVEL: Final = 8
 PAGE_MAX: Final = 100
@@ -87,7 +87,7 @@ async def get_transaction_error(api: Api, transaction_hash: Hash32) -> str:
 # --- blocks -------------------------------------------------------------------------------------
 
 
-def _described(block: Block) -> Json:
+def _described(block: Contents) -> Json:
     answer = encoding.block(block, False)
     del answer["transactions"]
     return answer | {"transactionCount": len(block.transactions)}
@@ -97,10 +97,10 @@ def _described(block: Block) -> Json:
 async def get_block_details(api: Api, block: Amount | None = None) -> Json:
     """A block without its transactions, but with their total fees."""
     found = api.blocks.mined(Tag.LATEST if block is None else block)
-    receipts = await api.blocks.all_receipts(found.header) or []
+    receipts = await api.blocks.receipts(found.header) or []
     fees = sum(int(receipt["gasUsed"], 16) * int(receipt["effectiveGasPrice"], 16) for receipt in receipts)
     return {
-        "block": _described(found),
+        "block": _described(Contents(found)),
         "issuance": {"blockReward": "0x0", "uncleReward": "0x0", "issuance": "0x0"},
         "totalFees": to_quantity(fees),
     }
@@ -111,12 +111,11 @@ async def get_block_transactions(api: Api, number: Amount, page: Amount, size: A
     """One page of a block's transactions with their receipts; page 0 has the last ones."""
     if not 0 < size <= PAGE_MAX:
         raise invalid_params(f"invalid argument 2: 1 to {PAGE_MAX} transactions a page")
-    block = api.blocks.mined(number)
-    receipts = await api.blocks.receipts(block.header)
+    block = Contents(api.blocks.mined(number))
     end = max(0, len(block.transactions) - page * size)
     chosen = range(max(0, end - size), end)
     full = _described(block) | {"transactions": [encoding.mined_transaction(block, index) for index in chosen]}
-    return {"fullblock": full, "receipts": [receipts[index] for index in chosen] if receipts else []}
+    return {"fullblock": full, "receipts": await api.blocks.receipts(block.header, chosen) or []}
 
 
 # --- accounts -----------------------------------------------------------------------------------
@@ -138,12 +137,11 @@ async def _search(api: Api, account: Address, numbers: range, size: int, newest_
             continue
         traces = await trace_block(api, number) or []
         concerned = {trace["transactionPosition"]: None for trace in traces if text in sender_and_receiver(trace)}
-        block, receipts = api.blocks.mined(number), await api.blocks.receipts(header)
-        if receipts is None:
-            continue
-        for index in sorted(concerned, reverse=True):
+        chosen = sorted(concerned, reverse=True)
+        block, receipts = Contents(api.blocks.mined(number)), await api.blocks.receipts(header, chosen)
+        for index, receipt in zip(chosen, receipts or (), strict=False):
             transaction = encoding.mined_transaction(block, index)
-            found.append((transaction, receipts[index] | {"timestamp": to_quantity(header.timestamp)}))
+            found.append((transaction, receipt | {"timestamp": to_quantity(header.timestamp)}))
     if not newest_first:
         found.sort(
             key=lambda pair: (int(pair[0]["blockNumber"], 16), int(pair[0]["transactionIndex"], 16)), reverse=True

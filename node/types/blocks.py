@@ -263,15 +263,16 @@ class Block:
     @property
     def transaction_count(self) -> int:
         """The number of transactions."""
-        return len(self._transaction_items() if self.is_packed else self.transactions)
+        return len(self.transaction_items() if self.is_packed else self.transactions)
 
     def transaction_hashes(self) -> list[Hash32]:
         """The hashes of the transactions, in their order."""
         if self.is_packed:
-            return [keccak256(transactions.encoding_in(item)) for item in self._transaction_items()]
+            return [keccak256(transactions.encoding_in(item)) for item in self.transaction_items()]
         return [tx.hash for tx in self.transactions]
 
-    def _transaction_items(self) -> list[bytes]:
+    def transaction_items(self) -> list[bytes]:
+        """The transactions as the body encodes them."""
         encoded = rlp.split_list(self.encode_body(), _BLOCK_ITEMS_MAX)[0]
         return rlp.split_list(encoded, len(encoded))
 
@@ -309,7 +310,7 @@ class Block:
             """Python calls this for a field that is not set: the transactions of a packed block."""
             if name != "transactions":
                 raise AttributeError(f"a block has no attribute {name!r}")
-            remember(self, name, tuple(map(transactions.from_block_item, self._transaction_items())))
+            remember(self, name, tuple(map(transactions.from_block_item, self.transaction_items())))
             return self.transactions
 
     def forget_encoding(self) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import field
 from functools import lru_cache
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.primitives import rlp
@@ -107,12 +107,10 @@ def decode_receipt(data: bytes) -> Receipt:
     """Decode a consensus encoding. Raises RLPError."""
     if not data:
         raise rlp.RLPError("empty receipt")
-    kind = 0
-    if data[0] < 0x80:
-        kind, data = data[0], data[1:]
-        if kind == 0:
-            raise rlp.RLPError("receipt: type 0 has no type byte")
-    fields = rlp.as_list(rlp.decode(data), "receipt", 4)
+    if data[0] == 0:
+        raise rlp.RLPError("receipt: type 0 has no type byte")
+    kind, encoded = _type_and_list(data)
+    fields = rlp.as_list(rlp.decode(encoded), "receipt", 4)
     first = rlp.as_bytes(fields[0], "status")
     logs = tuple(_decode_log(item) for item in rlp.as_list(fields[3], "logs"))
     return Receipt(
@@ -140,4 +138,33 @@ def encode_receipts(receipts: Sequence[Receipt]) -> bytes:
 
 def decode_receipts(data: bytes) -> tuple[Receipt, ...]:
     """The opposite of ``encode_receipts``."""
-    return tuple(decode_receipt(rlp.as_bytes(item, "receipt")) for item in rlp.decode_list(data))
+    return tuple(map(decode_receipt, split_receipts(data)))
+
+
+def split_receipts(data: bytes) -> list[bytes]:
+    """The consensus encodings in the result of ``encode_receipts``. Raises RLPError."""
+    return [rlp.as_bytes(item, "receipt") for item in rlp.decode_list(data)]
+
+
+def own_receipt(data: bytes) -> Receipt:
+    """As ``decode_receipt``, but several times as fast. Only for a node's own data: the fields are unchecked."""
+    kind, encoded = _type_and_list(data)
+    fields: Any = rlp.decode(encoded)
+    first, gas, bloom, logs = fields
+    return Receipt(
+        kind,
+        first if len(first) == 32 else int.from_bytes(first, "big"),
+        int.from_bytes(gas, "big"),
+        bloom,
+        tuple([Log(address, tuple(topics), content) for address, topics, content in logs]),
+    )
+
+
+def gas_and_log_count(data: bytes) -> tuple[int, int]:
+    """The cumulative gas and the number of logs in a consensus encoding. Only for a node's own data."""
+    fields: Any = rlp.decode(_type_and_list(data)[1])
+    return int.from_bytes(fields[1], "big"), len(fields[3])
+
+
+def _type_and_list(data: bytes) -> tuple[int, bytes]:
+    return (data[0], data[1:]) if data[0] < 0x80 else (0, data)

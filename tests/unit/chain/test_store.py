@@ -27,18 +27,21 @@ async def stored_block():
     return database, (await advance(make_chain(database), *transfers)).hash
 
 
-def senders_in(database, block_hash):
-    return [tx.sender for tx in ChainStore(database).block(block_hash).transactions]
+@pytest.fixture(params=[ChainStore.block, ChainStore.contents])
+def senders_in(request):
+    return lambda database, block_hash: [
+        tx.sender for tx in request.param(ChainStore(database), block_hash).transactions
+    ]
 
 
-async def test_senders_are_not_recovered_again(recovered):
+async def test_senders_are_not_recovered_again(recovered, senders_in):
     database, block_hash = await stored_block()
     recovered.clear()
     assert senders_in(database, block_hash) == [address(0), address(1)]
     assert recovered == []
 
 
-async def test_a_block_that_an_earlier_version_stored_has_its_senders_recovered(recovered):
+async def test_a_block_that_an_earlier_version_stored_has_its_senders_recovered(recovered, senders_in):
     database, block_hash = await stored_block()
     batch = Batch()
     batch.delete(schema.senders(block_hash))
@@ -48,7 +51,7 @@ async def test_a_block_that_an_earlier_version_stored_has_its_senders_recovered(
     assert len(recovered) == 2
 
 
-async def test_damaged_senders_are_an_error():
+async def test_damaged_senders_are_an_error(senders_in):
     database, block_hash = await stored_block()
     batch = Batch()
     batch.put(schema.senders(block_hash), bytes(39))

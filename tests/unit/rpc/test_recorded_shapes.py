@@ -12,6 +12,7 @@ from typing import Any, Final
 
 import pytest
 
+from evmesh.node.chain.contents import Contents
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.scalars import ZERO_ADDRESS
 from evmesh.node.rpc import encoding
@@ -72,7 +73,7 @@ def test_blocks_are_told_exactly_as_recorded(blocks: dict[str, Block], recording
     compared = 0
     for name, request, result in recordings:
         if request["method"] in ("eth_getBlockByNumber", "eth_getBlockByHash") and result and result["hash"] in blocks:
-            assert encoding.block(blocks[result["hash"]], request["params"][1]) == result, name
+            assert encoding.block(Contents(blocks[result["hash"]]), request["params"][1]) == result, name
             compared += 1
     assert compared >= 8
 
@@ -82,7 +83,7 @@ def test_transactions_are_told_exactly_as_recorded(blocks: dict[str, Block], rec
     for name, request, result in recordings:
         if request["method"].startswith("eth_getTransactionBy") and result:
             block, index = blocks[result["blockHash"]], int(result["transactionIndex"], 16)
-            assert encoding.mined_transaction(block, index) == result, name
+            assert encoding.mined_transaction(Contents(block), index) == result, name
             kinds.add(result["type"])
     assert {"0x0", "0x2", "0x3", "0x4"} <= kinds
 
@@ -117,8 +118,8 @@ def test_receipts_are_told_exactly_as_recorded(blocks: dict[str, Block], recordi
             logs = (Log(ZERO_ADDRESS, (), b""),) * logs_before
             before = [Receipt(0, 1, gas_before, bytes(256), some) for some in (logs, *[()] * index)]
             first_ones = replace(block, transactions=block.transactions[: index + 1])
-            fee = 1 if told["type"] == "0x3" else None
-            assert encoding.BlockReceipts(first_ones, [*before[:index], _receipt(told)], fee)[index] == told, name
+            contents = Contents(first_ones, [*before[:index], _receipt(told)])
+            assert encoding.receipt(contents, index, lambda header: 1) == told, name
             compared += 1
     assert compared >= 10
 

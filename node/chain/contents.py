@@ -1,0 +1,141 @@
+"""A block's transactions and receipts, for those who read only some of them.
+
+Decoding a full block takes a tenth of a second and 12 MB, but most clients want one receipt, the hashes, or a few logs.
+So what comes from the database stays encoded, and each item is decoded when it is read.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import cached_property
+from itertools import accumulate
+from typing import Final, TypeVar, overload
+
+from evmesh.node.crypto.hashes import keccak256
+from evmesh.node.execution.block import block_size
+from evmesh.node.primitives.scalars import Hash32
+from evmesh.node.types.blocks import Block, Header, packed_block
+from evmesh.node.types.receipts import Receipt, gas_and_log_count, own_receipt, split_receipts
+from evmesh.node.types.transactions import Transaction, encoding_in, from_block_item, restore_senders
+
+ALTERNATIVES_MAX: Final = 8
+"""Searching an encoded receipt for more addresses or topics takes longer than decoding it."""
+
+T = TypeVar("T")
+
+
+class Contents:
+    """The contents of a decoded block. ``receipts`` is empty if the block is not stored."""
+
+    def __init__(self, block: Block, receipts: Sequence[Receipt] = ()) -> None:
+        self._block = block
+        self.header = block.header
+        self.ommers = block.ommers
+        self.withdrawals = block.withdrawals
+        self.transactions: Sequence[Transaction] = block.transactions
+        self.receipts = receipts
+
+    @cached_property
+    def size(self) -> int:
+        """The length of the block's encoding."""
+        return block_size(self._block)
+
+    @cached_property
+    def transaction_hashes(self) -> list[Hash32]:
+        """The hashes of the transactions, in their order."""
+        return self._block.transaction_hashes()
+
+    def transaction_hash(self, index: int) -> Hash32:
+        """The hash of one transaction."""
+        return self.transactions[index].hash
+
+    def gas_used(self, index: int) -> int:
+        """The gas that one transaction has used."""
+        gas_before = self._before[0]
+        return gas_before[index + 1] - gas_before[index]
+
+    def first_log_index(self, index: int) -> int:
+        """The number of logs in the receipts before this one."""
+        return self._before[1][index]
+
+    def may_have(self, groups: Iterable[Sequence[bytes]]) -> Iterable[int]:
+        """The indexes of all receipts with an address or topic of each group, and possibly of others."""
+        return range(len(self.receipts))
+
+    @cached_property
+    def _before(self) -> tuple[list[int], list[int]]:
+        """The gas and the number of logs before each receipt, and after the last one."""
+        pairs = [(0, 0), *self._gas_and_log_counts()]
+        return [gas for gas, _ in pairs], list(accumulate(count for _, count in pairs))
+
+    def _gas_and_log_counts(self) -> Iterable[tuple[int, int]]:
+        return ((receipt.cumulative_gas_used, len(receipt.logs)) for receipt in self.receipts)
+
+
+class PackedContents(Contents):
+    """The contents of a block as the database has them."""
+
+    def __init__(self, header: Header, body: bytes, senders: bytes | None, receipts: bytes) -> None:
+        """``senders``: the result of ``known_senders``, if it is stored. Raises RLPError."""
+        packed = packed_block(header, body)
+        super().__init__(packed.without_transactions())
+        self.size = len(packed.encode())
+        self._transactions = transactions = packed.transaction_items()
+        self._receipts = encoded_receipts = split_receipts(receipts)
+        self.senders_fit = senders is None or len(senders) == 20 * len(transactions)
+
+        # not methods: a circle of references would keep the bytes in memory until the next garbage collection
+        def transaction(index: int) -> Transaction:
+            tx = from_block_item(transactions[index])
+            if senders is not None:
+                restore_senders((tx,), senders[20 * index : 20 * index + 20])
+            return tx
+
+        self.transactions = _Decoding(len(transactions), transaction)
+        self.receipts = _Decoding(len(encoded_receipts), lambda index: own_receipt(encoded_receipts[index]))
+
+    @cached_property
+    def transaction_hashes(self) -> list[Hash32]:
+        """The hashes of the transactions, in their order."""
+        return list(map(self.transaction_hash, range(len(self._transactions))))
+
+    def transaction_hash(self, index: int) -> Hash32:
+        """The hash of one transaction."""
+        return keccak256(encoding_in(self._transactions[index]))
+
+    def may_have(self, groups: Iterable[Sequence[bytes]]) -> Iterable[int]:
+        """The indexes of the receipts that have the bytes of an address or topic of each group, in any place."""
+        receipts = self._receipts
+        indexes: Iterable[int] = range(len(receipts))
+        for group in groups:
+            if 0 < len(group) <= ALTERNATIVES_MAX:
+                indexes = sorted({index for entry in group for index in indexes if entry in receipts[index]})
+        return indexes
+
+    def _gas_and_log_counts(self) -> Iterable[tuple[int, int]]:
+        return map(gas_and_log_count, self._receipts)
+
+
+class _Decoding(Sequence[T]):
+    """A sequence that decodes an item each time it is read."""
+
+    def __init__(self, length: int, decode: Callable[[int], T]) -> None:
+        self._indexes = range(length)
+        self._decode = decode
+
+    def __len__(self) -> int:
+        return len(self._indexes)
+
+    def __iter__(self) -> Iterator[T]:
+        return map(self._decode, self._indexes)
+
+    @overload
+    def __getitem__(self, which: int) -> T: ...
+
+    @overload
+    def __getitem__(self, which: slice) -> list[T]: ...
+
+    def __getitem__(self, which: int | slice) -> T | list[T]:
+        if isinstance(which, slice):
+            return list(map(self._decode, self._indexes[which]))
+        return self._decode(self._indexes[which])
