@@ -60,7 +60,7 @@ def make_api(backend: Backend) -> Api:
         blocks=blocks,
         pending=pending,
         dev=_desk(backend),
-        fees=FeeOracle(chain),
+        fees=FeeOracle(chain, lane),
         log_search=LogSearch(chain, blocks, lane, limits, on_demand=backend.ledger is not None),
         filters=Filters(chain, backend.pool, runtime, lane, limits),
         started_ms=runtime.clock.monotonic_ms(),

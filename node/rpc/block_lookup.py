@@ -25,7 +25,12 @@ from evmesh.node.types.receipts import EMPTY_BLOOM
 INLINE_TRANSACTIONS_MAX: Final = 128
 """A larger block is encoded in a worker thread, because senders may have to be recovered (50 µs each)."""
 INLINE_GAS_MAX: Final = 21_000 * INLINE_TRANSACTIONS_MAX
-"""The receipts of a block that has used more gas are read in a worker thread."""
+INLINE_BLOCKS_MAX: Final = 32
+
+
+def are_small(*headers: Header) -> bool:
+    """Whether the event loop may read these blocks itself: that is quicker than the way to a worker thread and back."""
+    return len(headers) <= INLINE_BLOCKS_MAX and sum([header.gas_used for header in headers]) <= INLINE_GAS_MAX
 
 
 class BlockLookup:
@@ -170,7 +175,7 @@ class BlockLookup:
 
     async def receipts(self, header: Header, indexes: Sequence[int] | None = None) -> list[Json] | None:
         """These receipts of a block as JSON, by default all. None if the block is not stored."""
-        if header.gas_used <= INLINE_GAS_MAX:
+        if are_small(header):
             return self._receipts(header, indexes)
         return await self._lane.run(self._receipts, header, indexes)
 

@@ -37,9 +37,9 @@ def _forked_network(chain: Chain) -> Json:
 
 
 @method("anvil_nodeInfo")
-def node_info(api: Api) -> Json:
+async def node_info(api: Api) -> Json:
     """The head block, its fork and the current fees."""
-    chain, fees = api.backend.chain, api.fees
+    chain, gas_price = api.backend.chain, await api.fees.gas_price()
     head = chain.head
     return {
         "currentBlockNumber": to_quantity(head.number),
@@ -51,7 +51,7 @@ def node_info(api: Api) -> Json:
             "baseFee": to_quantity(head.base_fee_per_gas or 0),
             "chainId": chain.chain_id,
             "gasLimit": to_quantity(head.gas_limit),
-            "gasPrice": to_quantity(fees.next_base_fee(head) + fees.tip()),
+            "gasPrice": to_quantity(gas_price),
         },
         # the URL can have a key
         "forkConfig": {

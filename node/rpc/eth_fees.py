@@ -6,6 +6,7 @@ from typing import Annotated, Final
 
 from evmesh.node.primitives.hexadecimal import to_quantity
 from evmesh.node.rpc.api import Api
+from evmesh.node.rpc.block_lookup import are_small
 from evmesh.node.rpc.errors import refused
 from evmesh.node.rpc.methods import Json, method
 from evmesh.node.rpc.parameters import BlockNumber, Count, ParameterError, Tag, items
@@ -13,9 +14,6 @@ from evmesh.node.types.blocks import Header
 
 HISTORY_BLOCKS_MAX: Final = 1_024
 PERCENTILES_MAX: Final = 100
-BRIEF_BLOCKS: Final = 32
-BRIEF_GAS: Final = 2_000_000
-"""Of all blocks together. A history with no more than this is quicker than its way to the worker thread and back."""
 
 
 def percentiles(value: object) -> tuple[float, ...]:
@@ -33,15 +31,15 @@ def percentiles(value: object) -> tuple[float, ...]:
 
 
 @method("eth_gasPrice")
-def gas_price(api: Api) -> str:
+async def gas_price(api: Api) -> str:
     """A gas price for legacy transactions: the next base fee plus the suggested tip."""
-    return to_quantity(api.fees.next_base_fee(api.backend.chain.head) + api.fees.tip())
+    return to_quantity(await api.fees.gas_price())
 
 
 @method("eth_maxPriorityFeePerGas")
-def max_priority_fee_per_gas(api: Api) -> str:
+async def max_priority_fee_per_gas(api: Api) -> str:
     """The suggested tip (priority fee) in wei per gas, from the transactions of recent blocks."""
-    return to_quantity(api.fees.tip())
+    return to_quantity(await api.fees.tip())
 
 
 @method("eth_baseFee")
@@ -79,7 +77,7 @@ async def fee_history(
         if header is None:
             raise refused("header not found")
         headers.append(header)
-    if len(headers) <= BRIEF_BLOCKS and sum(header.gas_used for header in headers) <= BRIEF_GAS:
+    if are_small(*headers):
         return _history(api, headers, reward_percentiles)
     return await api.lane.run(_history, api, headers, reward_percentiles)
 

@@ -37,7 +37,7 @@ async def filled_transaction(api: Api, request: CallRequest) -> Transaction:
     if request.gas_price is None:
         tip = request.max_priority_fee_per_gas
         if tip is None:
-            tip = fees.tip()
+            tip = await fees.tip()
             if request.max_fee_per_gas is not None:
                 tip = min(tip, request.max_fee_per_gas)
         cap = tip + 2 * next_fee if request.max_fee_per_gas is None else request.max_fee_per_gas

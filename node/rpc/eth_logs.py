@@ -39,7 +39,7 @@ def new_pending_transaction_filter(api: Api, full: bool = False) -> str:
 
 @method("eth_getFilterChanges")
 async def get_filter_changes(api: Api, filter_id: str) -> list[Any]:
-    """The filter's results since the last poll."""
+    """The filter's results since the last poll. After some 50,000 logs, the other blocks wait for the next poll."""
     return await api.filters.changes(filter_id)
 
 

@@ -10,7 +10,7 @@ from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.primitives.scalars import Hash32
 from evmesh.node.rpc import encoding
 from evmesh.node.rpc.api import Api
-from evmesh.node.rpc.block_lookup import INLINE_GAS_MAX
+from evmesh.node.rpc.block_lookup import are_small
 from evmesh.node.rpc.dev_shown import after_sending, show_when_included
 from evmesh.node.rpc.errors import RpcError, refused
 from evmesh.node.rpc.methods import Json, block_method, method
@@ -153,7 +153,7 @@ def get_transaction_receipt(api: Api, transaction_hash: Hash32) -> Json | Corout
     header = None if location is None else api.backend.chain.header_by_hash(location[0])
     if location is None or header is None:
         return None
-    if header.gas_used > INLINE_GAS_MAX and not api.backend.chain.store.is_cached(header.hash):
+    if not api.backend.chain.store.is_cached(header.hash) and not are_small(header):
         return _receipt_later(api, header, location[1])
     contents = api.backend.chain.contents_of(header.hash)
     return None if contents is None else api.blocks.receipt(contents, location[1])

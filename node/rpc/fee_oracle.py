@@ -12,6 +12,8 @@ from evmesh.node.execution.fees import block_blob_base_fee
 from evmesh.node.primitives.bounded_cache import BoundedCache
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Hash32
+from evmesh.node.rpc.block_lookup import are_small
+from evmesh.node.rpc.work_lane import WorkLane
 from evmesh.node.types.blocks import Header
 
 SAMPLED_BLOCKS: Final = 20
@@ -71,32 +73,39 @@ def _paid_in(block: Contents) -> BlockFees:
 class FeeOracle:
     """Reads the tips of stored blocks and caches them."""
 
-    def __init__(self, chain: Chain) -> None:
+    def __init__(self, chain: Chain, lane: WorkLane) -> None:
         self._chain = chain
+        self._lane = lane
         self._fees: BoundedCache[Hash32, BlockFees] = BoundedCache(TIPS_KEPT, lambda fees: len(fees.tips) + 8)
         self._samples: BoundedCache[Hash32, tuple[tuple[int, ...], ...]] = BoundedCache(HEADS_KEPT)
         """By head: the lowest tips of each of the last SAMPLED_BLOCKS blocks, oldest first."""
 
-    def tip(self) -> int:
-        """The suggested tip in wei per gas."""
-        tips = sorted([tip for lowest in self._sampled(self._chain.head) for tip in lowest])
+    async def gas_price(self) -> int:
+        """A gas price for legacy transactions: the next base fee plus the suggested tip."""
+        return await self.tip() + self.next_base_fee(self._chain.head)
+
+    async def tip(self) -> int:
+        """The suggested tip in wei per gas. Raises RpcError if large blocks must be read and the worker is busy."""
+        tips = sorted([tip for lowest in await self._sampled(self._chain.head) for tip in lowest])
         return min(tips[(len(tips) - 1) * SUGGESTED_PERCENTILE // 100], TIP_MAX) if tips else DEFAULT_TIP
 
-    def _sampled(self, head: Header) -> tuple[tuple[int, ...], ...]:
+    async def _sampled(self, head: Header) -> tuple[tuple[int, ...], ...]:
         known = self._samples.get(head.hash)
         if known is not None:
             return known
         before = self._samples.get(head.parent_hash)
+        headers = [head]
         if before is None:
-            before = ()
-            for number in range(head.number - 1, max(-1, head.number - SAMPLED_BLOCKS), -1):
-                header = self._chain.header_by_number(number)
-                if header is None:
-                    break
-                before = (self.paid_in(header).lowest, *before)
-        sampled = (*before[1 - SAMPLED_BLOCKS :], self.paid_in(head).lowest)
+            numbers = range(max(0, head.number - SAMPLED_BLOCKS + 1), head.number)
+            headers[:0] = filter(None, map(self._chain.header_by_number, numbers))
+        unread = [header for header in headers if self._fees.get(header.hash) is None]
+        lowest = self._lowest(headers) if are_small(*unread) else await self._lane.run(self._lowest, headers)
+        sampled = (*(before or ()), *lowest)[-SAMPLED_BLOCKS:]
         self._samples.put(head.hash, sampled)
         return sampled
+
+    def _lowest(self, headers: list[Header]) -> list[tuple[int, ...]]:
+        return [self.paid_in(header).lowest for header in headers]
 
     def paid_in(self, header: Header) -> BlockFees:
         """The tips of a stored block."""

@@ -20,10 +20,11 @@ from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.rpc import encoding
 from evmesh.node.rpc.backend import RpcLimits
+from evmesh.node.rpc.block_lookup import INLINE_TRANSACTIONS_MAX, are_small
 from evmesh.node.rpc.errors import LIMIT_EXCEEDED, RpcError, refused
 from evmesh.node.rpc.log_criteria import LogCriteria
 from evmesh.node.rpc.log_search import encoded_log
-from evmesh.node.rpc.work_lane import WorkLane
+from evmesh.node.rpc.work_lane import Deadline, WorkLane
 from evmesh.node.runtime.runtime import Runtime
 from evmesh.node.txpool.pool import TxPool
 from evmesh.node.types.blocks import Header
@@ -31,10 +32,6 @@ from evmesh.node.types.transactions import Transaction, decode
 
 BLOCKS_KEPT: Final = 4_096
 TRANSACTIONS_KEPT: Final = 16_384
-INLINE_BLOCKS_MAX: Final = 16
-"""A poll for logs of more blocks is answered in the worker thread."""
-INLINE_TRANSACTIONS_MAX: Final = 128
-"""A poll for more full transactions is answered in the worker thread."""
 TRIM_BLOCKS: Final = 16
 TRIM_TRANSACTIONS: Final = 1_024
 """After so many new events, those that all filters have read are dropped."""
@@ -217,22 +214,21 @@ class Filters:
         found = self._find(key)
         if found.pending:
             entered = self._unread(self._transactions, key, found)
+            found.position += len(entered)
             if not found.full:
                 return [to_data(item.hash) for item in entered]
             if len(entered) <= INLINE_TRANSACTIONS_MAX:
                 return self._full_transactions(entered)
             return await self._lane.run(self._full_transactions, entered)
+        if found.criteria is not None:
+            return await self._new_logs(key, found, found.criteria)
         blocks = self._unread(self._blocks, key, found)
-        if found.criteria is None:
-            return [to_data(item.header.hash) for item in blocks if not item.removed]
-        if len(blocks) <= INLINE_BLOCKS_MAX:
-            return self._logs(blocks, found.criteria)
-        return await self._lane.run(self._logs, blocks, found.criteria)
+        found.position += len(blocks)
+        return [to_data(item.header.hash) for item in blocks if not item.removed]
 
     def _unread(self, log: EventLog[T], key: str, found: Filter) -> list[T]:
         """The events since the last poll. If some of them have been dropped, deletes the filter and raises RpcError."""
         events = log.since(found.position)
-        found.position = log.end
         if events is None:
             self.remove(key)
             raise refused("filter not found")
@@ -243,16 +239,35 @@ class Filters:
         transactions = (item.transaction() for item in entered)
         return [encoding.pending_transaction(tx) for tx in transactions if tx is not None]
 
-    def _logs(self, blocks: list[BlockEvent], criteria: LogCriteria) -> list[Any]:
-        """Matching logs of new blocks, and those of reverted blocks again, with ``removed`` set."""
+    async def _new_logs(self, key: str, found: Filter, criteria: LogCriteria) -> list[Any]:
+        """The position only moves on with the answer, so that a poll that fails loses nothing."""
+        position, blocks = found.position, self._unread(self._blocks, key, found)
+        enough = Deadline(self._clock, self._limits.call_time_ms // 2)
+        if are_small(*(item.header for item in blocks)):
+            answer, searched = self._logs(blocks, criteria, enough)
+        else:
+            answer, searched = await self._lane.run(self._logs, blocks, criteria, enough)
+        if found.position != position:
+            return []  # another poll has got these logs meanwhile
+        found.position += searched
+        return answer
+
+    def _logs(self, blocks: list[BlockEvent], criteria: LogCriteria, enough: Deadline) -> tuple[list[Any], int]:
+        """Matching logs of new blocks, and those of reverted blocks again, with ``removed`` set.
+
+        Also returns the number of blocks that it has searched. It stops after the block that reaches half of a limit.
+        """
         answer: list[Any] = []
-        for item in blocks:
+        size = 0
+        for searched, item in enumerate(blocks, 1):
             number = item.header.number
             if isinstance(criteria.first, int) and number < criteria.first:
                 continue
             if isinstance(criteria.last, int) and number > criteria.last:
                 continue
-            answer += [
-                encoded_log(log, item.removed) for log in self._chain.logs_of_block(item.header, criteria.wanted)
-            ]
-        return answer
+            logs = self._chain.logs_of_block(item.header, criteria.wanted)
+            answer += [encoded_log(log, item.removed) for log in logs]
+            size += sum(len(found.log.data) for found in logs)
+            if 2 * len(answer) >= self._limits.logs_max or 2 * size >= self._limits.log_bytes_max or enough.passed():
+                return answer, searched
+        return answer, len(blocks)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from threading import current_thread, main_thread
 from typing import Any
 
 import pytest
@@ -9,6 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from evmesh.node.primitives.scalars import GWEI
+from evmesh.node.rpc import fee_oracle
 from evmesh.node.rpc.fee_oracle import BlockFees, FeeOracle, fees_paid
 
 PAID = st.lists(st.tuples(st.integers(0, 5), st.integers(21_000, 90_000)), max_size=30)
@@ -35,10 +37,8 @@ def test_equal_tips_are_one_entry_and_answers_stay(paid: list[tuple[int, int]], 
 
 
 async def test_memory_is_bounded_by_tips_not_by_blocks(devnet: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    from evmesh.node.rpc import fee_oracle
-
     monkeypatch.setattr(fee_oracle, "TIPS_KEPT", 60)
-    oracle = FeeOracle(devnet.chain)
+    oracle = FeeOracle(devnet.chain, devnet.api.lane)
     for _ in range(6):
         for number in range(8):  # each its own tip: 8 and a block's own 8
             await devnet.send(devnet.signed(max_priority_fee_per_gas=GWEI + number))
@@ -53,15 +53,27 @@ async def test_memory_is_bounded_by_tips_not_by_blocks(devnet: Any, monkeypatch:
 
 
 async def test_a_tip_from_the_parents_sample_is_the_same(devnet: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    from evmesh.node.rpc import fee_oracle
-
     monkeypatch.setattr(fee_oracle, "SAMPLED_BLOCKS", 3)
-    oracle = FeeOracle(devnet.chain)
+    oracle = FeeOracle(devnet.chain, devnet.api.lane)
     suggested = []
     for tip in (0, 7, 5, 3, 1, 0, 0, 0, 9):
         if tip:
             await devnet.send(devnet.signed(max_priority_fee_per_gas=tip * GWEI))
         await devnet.mine()
-        assert oracle.tip() == FeeOracle(devnet.chain).tip()
-        suggested.append(oracle.tip() // GWEI)
+        assert await oracle.tip() == await FeeOracle(devnet.chain, devnet.api.lane).tip()
+        suggested.append(await oracle.tip() // GWEI)
     assert suggested == [1, 7, 5, 5, 3, 1, 1, 1, 9]
+
+
+@pytest.mark.parametrize("name", ["eth_gasPrice", "eth_maxPriorityFeePerGas", "anvil_nodeInfo", "eth_fillTransaction"])
+async def test_large_blocks_are_read_in_a_worker(devnet: Any, rpc: Any, monkeypatch: Any, name: str) -> None:
+    threads, real = [], fee_oracle.fees_paid
+    monkeypatch.setattr(fee_oracle, "fees_paid", lambda paid: threads.append(current_thread()) or real(paid))
+    params = [{"from": "0x" + rpc.SENDER.hex(), "to": "0x" + rpc.OTHER.hex()}] if "fill" in name else []
+    for large, small in ((1, 0), (0, 1), (1, 1), (0, 2)):
+        threads.clear()
+        for gas_limit in (3_000_000,) * large + (30_000,) * small:
+            await devnet.send(devnet.signed(to=rpc.LOOPER, gas_limit=gas_limit))
+            await devnet.mine()
+        await devnet.ask(name, *params)
+        assert [thread is main_thread() for thread in threads] == [not large] * (large + small)

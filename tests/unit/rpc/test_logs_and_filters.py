@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from dataclasses import replace
 from typing import Any
 
@@ -133,6 +134,26 @@ async def test_filters_tell_what_is_new(logged: Any, rpc: Any) -> None:
     assert await logged.ask("eth_uninstallFilter", "0xdeadbeef") is False
     assert (await logged.error("eth_getFilterLogs", whole))["message"] == "filter not found"
     assert (await logged.error("eth_newFilter", {"fromBlock": "0x3", "toBlock": "0x1"}))["code"] == -32602
+
+
+@pytest.mark.parametrize("limits", [{"logs_max": 4}, {"log_bytes_max": 128}, {"call_time_ms": 0}])
+async def test_a_poll_leaves_for_the_next_one_what_is_too_much(limits: dict[str, int], rpc: Any) -> None:
+    devnet = rpc.make_devnet(replace(RpcLimits(), **limits))
+    key = await devnet.ask("eth_newFilter", {})
+    for first in (1, 3, 5):
+        await emit(devnet, rpc, first, first + 1)
+    assert [values(await devnet.ask("eth_getFilterChanges", key)) for _ in range(4)] == [[1, 2], [3, 4], [5, 6], []]
+
+
+async def test_polls_for_large_blocks_use_the_worker_and_lose_nothing(devnet: Any, rpc: Any, monkeypatch: Any) -> None:
+    key = await devnet.ask("eth_newFilter", {})
+    await devnet.send(devnet.signed(to=rpc.LOOPER, gas_limit=3_000_000))
+    await emit(devnet, rpc, 1)
+    with monkeypatch.context() as patch:
+        patch.setattr(devnet.api.lane, "_queued_max", 0)
+        assert "too many calls" in (await devnet.error("eth_getFilterChanges", key))["message"]
+    polls = await asyncio.gather(*(devnet.ask("eth_getFilterChanges", key) for _ in range(2)))
+    assert list(map(values, polls)) == [[1], []]
 
 
 async def test_a_reorganisation_takes_logs_back(logged: Any, rpc: Any) -> None:
