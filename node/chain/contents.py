@@ -1,7 +1,7 @@
 """A block's transactions and receipts, for those who read only some of them.
 
 Decoding a full block takes a tenth of a second and 12 MB, but most clients want one receipt, the hashes, or a few logs.
-So what comes from the database stays encoded, and each item is decoded when it is read.
+So a large block from the database stays encoded, and each item is decoded when it is read.
 """
 
 from __future__ import annotations
@@ -45,18 +45,15 @@ class Contents:
         """The hashes of the transactions, in their order."""
         return self._block.transaction_hashes()
 
-    def transaction_hash(self, index: int) -> Hash32:
-        """The hash of one transaction."""
-        return self.transactions[index].hash
-
     def gas_used(self, index: int) -> int:
         """The gas that one transaction has used."""
         gas_before = self._before[0]
         return gas_before[index + 1] - gas_before[index]
 
-    def first_log_index(self, index: int) -> int:
-        """The number of logs in the receipts before this one."""
-        return self._before[1][index]
+    @cached_property
+    def logs_before(self) -> list[int]:
+        """For each receipt the number of logs in the earlier ones."""
+        return self._before[1]
 
     def may_have(self, groups: Iterable[Sequence[bytes]]) -> Iterable[int]:
         """The indexes of all receipts with an address or topic of each group, and possibly of others."""
@@ -94,14 +91,15 @@ class PackedContents(Contents):
         self.transactions = _Decoding(len(transactions), transaction)
         self.receipts = _Decoding(len(encoded_receipts), lambda index: own_receipt(encoded_receipts[index]))
 
+    def unpacked(self) -> Contents:
+        """A decoded copy."""
+        block = Block(self.header, tuple(self.transactions), self.ommers, self.withdrawals)
+        return Contents(block, tuple(self.receipts))
+
     @cached_property
     def transaction_hashes(self) -> list[Hash32]:
         """The hashes of the transactions, in their order."""
-        return list(map(self.transaction_hash, range(len(self._transactions))))
-
-    def transaction_hash(self, index: int) -> Hash32:
-        """The hash of one transaction."""
-        return keccak256(encoding_in(self._transactions[index]))
+        return [keccak256(encoding_in(item)) for item in self._transactions]
 
     def may_have(self, groups: Iterable[Sequence[bytes]]) -> Iterable[int]:
         """The indexes of the receipts that have the bytes of an address or topic of each group, in any place."""

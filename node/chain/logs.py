@@ -82,10 +82,11 @@ def _matching_logs(store: ChainStore, header: Header, wanted: LogFilter) -> list
     found: list[FoundLog] = []
     # a large block fills its bloom filter, and so do transfer logs (EIP-7708): most blocks have few matches or none
     for index in contents.may_have((wanted.addresses, *wanted.topics)):
-        matching = [(place, log) for place, log in enumerate(contents.receipts[index].logs) if wanted.matches(log)]
-        if matching:
-            first, tx_hash = contents.first_log_index(index), contents.transaction_hash(index)
-            found += [FoundLog(log, first + place, index, tx_hash, header) for place, log in matching]
+        tx_hash: Hash32 | None = None
+        for log_index, log in enumerate(contents.receipts[index].logs, contents.logs_before[index]):
+            if wanted.matches(log):
+                tx_hash = tx_hash or contents.transactions[index].hash
+                found.append(FoundLog(log, log_index, index, tx_hash, header))
     return found
 
 

@@ -31,6 +31,8 @@ CACHED_TRANSACTIONS: Final = 4_096
 """Transactions in all cached blocks, and as many in all cached contents (about 1 KB each)."""
 REMEMBERED_TRANSACTIONS_MAX: Final = CACHED_TRANSACTIONS // 2
 """Nodes cache a larger block only if somebody reads it. Decoded, two such blocks can take 25 MB."""
+UNPACKED_TRANSACTIONS_MAX: Final = 512
+"""The contents of such a block are decoded at once. That takes a few milliseconds, and later reads are quicker."""
 STATE_FROM: Final = "state-from"
 BLOCKS_FROM: Final = "blocks-from"
 
@@ -115,9 +117,10 @@ class ChainStore:
             if header is None or body is None or receipts is None:
                 return None
             self._contents.make_room()
-            contents = PackedContents(header, body, get(schema.senders(block_hash)), receipts)
-            if not contents.senders_fit:
+            packed = PackedContents(header, body, get(schema.senders(block_hash)), receipts)
+            if not packed.senders_fit:
                 raise _damaged_senders(block_hash)
+            contents = packed if len(packed.transactions) > UNPACKED_TRANSACTIONS_MAX else packed.unpacked()
             self._contents.put(block_hash, contents)
         return contents
 

@@ -208,7 +208,7 @@ def receipt(block: Contents, index: int, blob_base_fee: Callable[[Header], int |
     """A receipt, with fields of its transaction. ``blob_base_fee`` returns a block's price of blob gas in wei."""
     where, tx, value = block.header, block.transactions[index], block.receipts[index]
     tx_hash = tx.hash
-    logs = enumerate(value.logs, block.first_log_index(index))
+    logs = enumerate(value.logs, block.logs_before[index])
     answer: Json = {
         "blockHash": to_data(where.hash),
         "blockNumber": to_quantity(where.number),

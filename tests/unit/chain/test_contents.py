@@ -5,7 +5,7 @@ import weakref
 
 import pytest
 
-from evmesh.node.chain import contents
+from evmesh.node.chain import contents, store
 from evmesh.node.chain.contents import Contents, PackedContents
 from evmesh.node.chain.genesis import genesis_from_json
 from evmesh.node.chain.logs import LogFilter, logs_of_block
@@ -27,8 +27,9 @@ def logging(nonce, data, **changes):
 
 
 @pytest.fixture
-async def both():
+async def both(monkeypatch):
     """The store that has written a block, one that has only the database, and the block."""
+    monkeypatch.setattr(store, "UNPACKED_TRANSACTIONS_MAX", 5)
     document = genesis_json()
     document["alloc"]["0x" + LOGGER.hex()] = {"code": "0x" + CODE.hex(), "balance": "0x0"}
     chain = make_chain(genesis=genesis_from_json(document))
@@ -54,10 +55,10 @@ async def test_packed_contents_equal_decoded_ones(both):
     assert (tuple(packed.transactions), tuple(packed.receipts)) == (block.transactions, decoded.receipts)
     assert (packed.receipts[-1], packed.receipts[1:3]) == (decoded.receipts[-1], list(decoded.receipts[1:3]))
     assert packed.transactions[-1].sender == address(1)
-    for one in (packed, decoded):
+    for one in (packed, decoded, packed.unpacked()):
         assert (one.size, one.ommers, one.withdrawals) == (len(block.encode()), (), block.withdrawals)
         assert one.transaction_hashes == [tx.hash for tx in block.transactions]
-        assert [one.first_log_index(index) for index in range(6)] == [0, 2, 2, 4, 4, 6]
+        assert one.logs_before[:6] == [0, 2, 2, 4, 4, 6]
         assert (one.gas_used(1), one.gas_used(3)) == (21_000, 21_001)
         assert sum(map(one.gas_used, range(6))) == block.header.gas_used
 

@@ -28,7 +28,8 @@ async def stored_block():
 
 
 @pytest.fixture(params=[ChainStore.block, ChainStore.contents])
-def senders_in(request):
+def senders_in(request, monkeypatch):
+    monkeypatch.setattr(store, "UNPACKED_TRANSACTIONS_MAX", 0)
     return lambda database, block_hash: [
         tx.sender for tx in request.param(ChainStore(database), block_hash).transactions
     ]
