@@ -8,6 +8,7 @@ The time for building is limited. When it is used up, clients get the last pendi
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable
 from typing import Any, Final
 
@@ -54,6 +55,10 @@ class PendingBlocks:
         self._clock = clock
         self._lane = lane
         self._last: PendingBlock | None = None
+        self._building = asyncio.Lock()
+        self._begun = 0
+        self._finished = 0
+        """Builds are numbered: the last one that has begun, and the last one that has ended without an error."""
         self._credit_ms = float(CREDIT_MS_MAX)
         self._credited_ms = clock.monotonic_ms()
 
@@ -85,7 +90,19 @@ class PendingBlocks:
         return self._credit_ms
 
     async def refresh(self) -> None:
-        """Build the pending block again. Raises RpcError if too many calls wait for the worker thread."""
+        """Wait for a pending block that is up to date. Raises RpcError if the worker thread is too busy.
+
+        Requests share a build that begins after they have come. An earlier one may lack their clients' transactions.
+        """
+        wanted, deadline = self._begun + 1, self._lane.deadline()
+        async with self._building:
+            if self._finished < wanted and self._is_outdated():
+                deadline.check()
+                self._begun += 1
+                await self._build_in_worker()
+                self._finished = self._begun
+
+    async def _build_in_worker(self) -> None:
         head, revision = self._chain.head, self._pool.revision
         candidates = [tx for tx in self._pool.candidates() if not self._chain.is_left_out(tx)]
         began_ms = self._clock.monotonic_ms()

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 from typing import Any
 
 import pytest
+
+from evmesh.node.rpc import pending
 
 
 def n(quantity: str) -> int:
@@ -50,8 +53,6 @@ async def test_the_pending_block_has_what_the_pool_would_put_into_it(devnet: Any
 
 
 async def test_it_is_made_once_for_one_head_and_pool(devnet: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    from evmesh.node.rpc import pending
-
     built: list[int] = []
     make = pending.build_block
     monkeypatch.setattr(pending, "build_block", lambda *arguments: built.append(1) or make(*arguments))
@@ -69,9 +70,23 @@ async def test_it_is_made_once_for_one_head_and_pool(devnet: Any, monkeypatch: p
     assert len(built) == 2
 
 
-async def test_an_expensive_one_is_served_a_little_longer(devnet: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    from evmesh.node.rpc import pending
+async def test_requests_that_wait_together_share_one(devnet: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    built, make = [], pending.build_block
+    monkeypatch.setattr(pending, "build_block", lambda *given: built.append(1) or make(*given))
 
+    now_ms = devnet.clock.monotonic_ms()
+    monkeypatch.setattr(devnet.clock, "monotonic_ms", lambda: now_ms)  # building uses no credit
+
+    async def send_and_count() -> int:
+        await devnet.send(devnet.signed())
+        return n(await devnet.ask("eth_getBlockTransactionCountByNumber", "pending"))
+
+    requests = asyncio.gather(*(send_and_count() for _ in range(20)))
+    assert await requests == [1] + [20] * 19, "each client sees its own transaction"
+    assert len(built) == 2
+
+
+async def test_an_expensive_one_is_served_a_little_longer(devnet: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     make = pending.build_block
 
     def slow(*arguments: Any) -> Any:
