@@ -20,8 +20,18 @@ from evmesh.node.types.transactions import Transaction, encoding_in, from_block_
 
 ALTERNATIVES_MAX: Final = 8
 """Searching an encoded receipt for more addresses or topics takes longer than decoding it."""
+TRANSFER_BYTES: Final = 1_024
+LOG_BYTES: Final = 300
+"""The memory of a decoded transfer or of its receipt, and of a log without its data."""
 
 T = TypeVar("T")
+
+
+def weight(transactions: Sequence[Transaction], receipts: Sequence[Receipt] = ()) -> int:
+    """The size of a block in a cache, in transfers. A block with much data or many logs counts by its bytes."""
+    size = 2 * sum([len(tx.encode()) for tx in transactions])  # a transaction has its fields and its encoding
+    size += sum([LOG_BYTES + len(log.data) for receipt in receipts for log in receipt.logs])
+    return max(len(transactions), size // TRANSFER_BYTES)
 
 
 class Contents:
@@ -34,6 +44,11 @@ class Contents:
         self.withdrawals = block.withdrawals
         self.transactions: Sequence[Transaction] = block.transactions
         self.receipts = receipts
+
+    @cached_property
+    def weight(self) -> int:
+        """What these contents count in a cache."""
+        return weight(self.transactions, self.receipts)
 
     @cached_property
     def size(self) -> int:
@@ -79,6 +94,7 @@ class PackedContents(Contents):
         self.size = len(packed.encode())
         self._transactions = transactions = packed.transaction_items()
         self._receipts = encoded_receipts = split_receipts(receipts)
+        self.weight = max(len(transactions), (len(body) + len(receipts)) // TRANSFER_BYTES)
         self.senders_fit = senders is None or len(senders) == 20 * len(transactions)
 
         # not methods: a circle of references would keep the bytes in memory until the next garbage collection

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
-from evmesh.node.chain.contents import Contents, PackedContents
+from evmesh.node.chain.contents import Contents, PackedContents, weight
 from evmesh.node.chain.ground import Ground, decode_ground
 from evmesh.node.chain.transaction_index import TransactionIndex
 from evmesh.node.crypto.hashes import keccak256
@@ -28,7 +28,7 @@ CANONICAL_KEPT: Final = 256
 """The newest canonical headers, which can be found by number without the database."""
 NAMED_KEPT: Final = 4_096
 CACHED_TRANSACTIONS: Final = 4_096
-"""Transactions in all cached blocks, and as many in all cached contents (about 1 KB each)."""
+"""Transactions in all cached blocks, and as many in all cached contents. Large ones count as several (``weight``)."""
 REMEMBERED_TRANSACTIONS_MAX: Final = CACHED_TRANSACTIONS // 2
 """Nodes cache a larger block only if somebody reads it. Decoded, two such blocks can take 25 MB."""
 UNPACKED_TRANSACTIONS_MAX: Final = 512
@@ -41,8 +41,12 @@ class CorruptDatabase(RuntimeError):
     """Data that must be in the database is missing or malformed. The node must stop."""
 
 
-def _weight(block: Block | Contents) -> int:
-    return len(block.transactions) + 4
+def _weight_of_block(block: Block) -> int:
+    return weight(block.transactions) + 4
+
+
+def _weight_of_contents(contents: Contents) -> int:
+    return contents.weight + 4
 
 
 def _damaged_senders(block_hash: bytes) -> CorruptDatabase:
@@ -61,8 +65,8 @@ class ChainStore:
         self._canonical: dict[int, Header] = {}
         """Only ``note_canonical`` changes it, so that no reader can bring back what a reorganisation removed."""
         self._headers: BoundedCache[bytes, Header] = BoundedCache(CACHED_HEADERS)
-        self._blocks: BoundedCache[bytes, Block] = BoundedCache(CACHED_TRANSACTIONS, _weight)
-        self._contents: BoundedCache[bytes, Contents] = BoundedCache(CACHED_TRANSACTIONS, _weight)
+        self._blocks: BoundedCache[bytes, Block] = BoundedCache(CACHED_TRANSACTIONS, _weight_of_block)
+        self._contents: BoundedCache[bytes, Contents] = BoundedCache(CACHED_TRANSACTIONS, _weight_of_contents)
         self.named: dict[Address, None] = {}
         """Accounts whose addresses the database has by their hashes (``preimages``), so they need not be written."""
         self._steps = 0
@@ -120,7 +124,7 @@ class ChainStore:
             packed = PackedContents(header, body, get(schema.senders(block_hash)), receipts)
             if not packed.senders_fit:
                 raise _damaged_senders(block_hash)
-            contents = packed if len(packed.transactions) > UNPACKED_TRANSACTIONS_MAX else packed.unpacked()
+            contents = packed if packed.weight > UNPACKED_TRANSACTIONS_MAX else packed.unpacked()
             self._contents.put(block_hash, contents)
         return contents
 
@@ -288,9 +292,10 @@ class ChainStore:
         """Cache a block that was just written. A very large one is only cached if somebody reads it."""
         block_hash = block.header.hash
         self._headers.put(block_hash, block.header)
-        if len(receipts) <= REMEMBERED_TRANSACTIONS_MAX:
+        contents = Contents(block, receipts)
+        if contents.weight <= REMEMBERED_TRANSACTIONS_MAX:
             self._blocks.put(block_hash, block)
-            self._contents.put(block_hash, Contents(block, receipts))
+            self._contents.put(block_hash, contents)
 
     def stage_state(self, batch: Batch, nodes: dict[Hash32, bytes], codes: dict[Hash32, bytes]) -> None:
         """Store new trie nodes and contract codes."""

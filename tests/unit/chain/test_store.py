@@ -1,14 +1,17 @@
 """Blocks that are read from the database again: their senders, and what stays in memory."""
 
+from dataclasses import replace
+
 import pytest
 
 from evmesh.node.chain import store
+from evmesh.node.chain.contents import PackedContents
 from evmesh.node.chain.store import ChainStore, CorruptDatabase
 from evmesh.node.storage import schema
 from evmesh.node.storage.database import Batch, MemoryDatabase
 from evmesh.node.types.blocks import Block
 from evmesh.node.types.transactions import Transaction
-from tests.builders import address, advance, make_chain, transfer
+from tests.builders import address, advance, key, make_chain, transfer
 
 
 @pytest.fixture
@@ -79,3 +82,28 @@ async def test_a_very_large_block_is_only_cached_when_it_is_read(monkeypatch):
     assert (chain.store.is_cached(small.hash), chain.store.is_cached(large.hash)) == (True, False)
     assert (chain.block_by_hash(large.hash), len(chain.receipts_of(large.hash))) == (large, 2)
     assert chain.store.is_cached(large.hash)
+
+
+MANY_LOGS = bytes.fromhex("60ff5b5f5fa0600190038060025700")
+"""Init code that emits 255 logs."""
+
+
+@pytest.mark.parametrize("bulky", [{"data": bytes(30_000)}, {"to": None, "data": MANY_LOGS}], ids=["data", "logs"])
+async def test_data_and_logs_count_for_the_size_of_a_block(monkeypatch, bulky):
+    monkeypatch.setattr(store, "REMEMBERED_TRANSACTIONS_MAX", 20)
+    monkeypatch.setattr(store, "UNPACKED_TRANSACTIONS_MAX", 5)
+    chain = make_chain()
+    block = await advance(chain, replace(transfer(0, 0, gas_limit=400_000), **bulky).signed_by(key(0)))
+    assert not chain.store.is_cached(block.hash)
+    assert isinstance(chain.contents_of(block.hash), PackedContents)
+
+
+@pytest.mark.parametrize("read", [ChainStore.block, ChainStore.contents])
+async def test_few_blocks_with_much_data_fill_a_cache(monkeypatch, read):
+    monkeypatch.setattr(store, "CACHED_TRANSACTIONS", 100)
+    chain = make_chain()
+    first, *others = [await advance(chain, transfer(0, n, data=bytes(30_000), gas_limit=400_000)) for n in range(4)]
+    before = read(chain.store, first.hash)
+    for block in others:
+        read(chain.store, block.hash)
+    assert read(chain.store, first.hash) is not before
