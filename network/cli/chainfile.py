@@ -153,7 +153,7 @@ def _move_into_place(target: Path, datadir: Path) -> None:
 @click.command(
     epilog="""\b
 Writes canonical blocks FIRST to LAST (default: 1 to the head) as RLP items one after another; gzipped where FILE
-ends with .gz. The file appears when it is whole.
+ends with .gz. The file appears when it is whole. --datadir can also be the folder of a network's stopped node.
 
 \b
 Examples:
@@ -174,7 +174,7 @@ def export(datadir: Path, force: bool, file: Path, first: int, last: int | None,
         raise BadInput(f"{file} exists", hint="choose another name, or give --force")
     part = file.with_name(f".{file.name}.part-{os.getpid()}")
     with _translated(), _cleared(part):
-        with _opened(datadir) as chain:
+        with _opened(datadir, _genesis_of_network(datadir)) as chain:
             head = chain.head.number
             end = head if last is None else last
             if not first <= end <= head:
@@ -188,6 +188,13 @@ def export(datadir: Path, force: bool, file: Path, first: int, last: int | None,
     out.line(f"exported blocks {first} to {end} to {file}")
     out.document({"file": str(file), "first": first, "last": end, "blocks": count, "bytes": file.stat().st_size})
     return 0
+
+
+def _genesis_of_network(datadir: Path) -> Genesis | None:
+    """The network's genesis, if this is the folder of one of its nodes."""
+    shared = datadir.resolve().parent / GENESIS_FILE
+    is_node = (datadir / DATABASE_FOLDER).is_dir() and not (datadir / GENESIS_FILE).exists() and shared.exists()
+    return read_genesis(shared)[1] if is_node else None
 
 
 @contextlib.contextmanager

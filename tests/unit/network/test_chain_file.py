@@ -267,6 +267,15 @@ def test_in_a_directory_that_is_there_the_blocks_before_a_bad_one_are_kept(made,
     assert (code, json.loads(out)["last"]) == (0, 3)
 
 
+def test_a_node_of_a_network_is_exported_with_the_networks_genesis_file(made, tmp_path, capsys) -> None:
+    folder, _ = made
+    node = tmp_path / "network" / "n0"
+    assert call(capsys, "import", "--genesis", folder / "genesis.json", folder / "chain.rlp", "--datadir", node)[0] == 0
+    (node / "genesis.json").rename(node.parent / "genesis.json")
+    assert call(capsys, "export", tmp_path / "out.rlp", "--datadir", node)[0] == 0
+    assert (tmp_path / "out.rlp").read_bytes() == (folder / "chain.rlp").read_bytes()
+
+
 def replace_root(block: Block) -> Block:
     return replace(block, header=replace(block.header, state_root=ZERO_HASH))
 
