@@ -32,6 +32,8 @@ from evmesh.node.types.transactions import Transaction, decode
 
 BLOCKS_KEPT: Final = 4_096
 TRANSACTIONS_KEPT: Final = 16_384
+TRANSACTION_BYTES: Final = 4_096
+"""A transaction counts once more for so many bytes, so that the log holds at most 64 MiB."""
 TRIM_BLOCKS: Final = 16
 TRIM_TRANSACTIONS: Final = 1_024
 """After so many new events, those that all filters have read are dropped."""
@@ -40,10 +42,12 @@ T = TypeVar("T")
 
 
 class EventLog(Generic[T]):
-    """The latest events, at most ``capacity``. Positions count all events since the node started."""
+    """The latest events, up to a weight of ``capacity``. Positions count all events since the node started."""
 
-    def __init__(self, capacity: int) -> None:
-        self._items: deque[T] = deque(maxlen=capacity)
+    def __init__(self, capacity: int, weigh: Callable[[T], int] = lambda item: 1) -> None:
+        self._items: deque[T] = deque()
+        self._room = capacity
+        self._weigh = weigh
         self._end = 0
 
     @property
@@ -55,11 +59,17 @@ class EventLog(Generic[T]):
         """Append an event; drop the oldest if there are too many."""
         self._items.append(item)
         self._end += 1
+        self._room -= self._weigh(item)
+        while self._room < 0:
+            self._drop_oldest()
 
     def drop_before(self, position: int) -> None:
         """Drop the events before ``position``."""
         while self._items and self._end - len(self._items) < position:
-            self._items.popleft()
+            self._drop_oldest()
+
+    def _drop_oldest(self) -> None:
+        self._room += self._weigh(self._items.popleft())
 
     def __len__(self) -> int:
         return len(self._items)
@@ -88,6 +98,10 @@ class PendingEvent:
     raw: bytes | None
     sender: Address | None
 
+    def weight(self) -> int:
+        """A large transaction counts as several."""
+        return 1 + len(self.raw or b"") // TRANSACTION_BYTES
+
     def transaction(self) -> Transaction | None:
         """The full transaction, if it was kept."""
         return None if self.raw is None or self.sender is None else decode(self.raw).sent_by(self.sender, self.raw)
@@ -115,7 +129,7 @@ class Filters:
         self._lane = lane
         self._limits = limits
         self._blocks: EventLog[BlockEvent] = EventLog(BLOCKS_KEPT)
-        self._transactions: EventLog[PendingEvent] = EventLog(TRANSACTIONS_KEPT)
+        self._transactions: EventLog[PendingEvent] = EventLog(TRANSACTIONS_KEPT, PendingEvent.weight)
         self._filters: dict[str, Filter] = {}
         self._pending_filters = 0
         self._full_filters = 0

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from evmesh.node.rpc import filters
 from evmesh.node.rpc.backend import RpcLimits
 
 
@@ -192,8 +193,6 @@ async def test_filters_are_bounded_and_expire(rpc: Any) -> None:
 
 
 async def test_a_filter_that_missed_too_much_is_gone(devnet: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    from evmesh.node.rpc import filters
-
     monkeypatch.setattr(filters, "BLOCKS_KEPT", 2)
     small = filters.Filters(devnet.chain, devnet.pool, devnet.backend.runtime, devnet.api.lane, RpcLimits())
     key = small.add()
@@ -208,9 +207,19 @@ async def test_a_filter_that_missed_too_much_is_gone(devnet: Any, monkeypatch: p
     small.close()
 
 
-async def test_what_every_filter_has_read_is_let_go(devnet: Any, rpc: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    from evmesh.node.rpc import filters
+async def test_large_transactions_fill_the_log_of_a_filter_sooner(devnet: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(filters, "TRANSACTIONS_KEPT", 6)
+    small = filters.Filters(devnet.chain, devnet.pool, devnet.backend.runtime, devnet.api.lane, RpcLimits())
+    polled, forgotten = small.add(pending=True, full=True), small.add(pending=True, full=True)
+    for _ in range(3):
+        await devnet.send(devnet.signed(data=bytes(10_000), gas_limit=200_000))
+        assert len(await small.changes(polled)) == 1
+    with pytest.raises(Exception, match="filter not found"):
+        await small.changes(forgotten)
+    small.close()
 
+
+async def test_what_every_filter_has_read_is_let_go(devnet: Any, rpc: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(filters, "TRIM_BLOCKS", 1)
     monkeypatch.setattr(filters, "TRIM_TRANSACTIONS", 1)
     monkeypatch.setattr(filters, "INLINE_TRANSACTIONS_MAX", 1)
