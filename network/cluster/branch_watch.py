@@ -129,10 +129,10 @@ def _results(client: NodeClient, blocks: Sequence[str]) -> dict[str, tuple[Resul
     found: dict[str, tuple[Result, ...]] = {}
     for start in range(0, len(blocks), BATCH):
         part = blocks[start : start + BATCH]
-        answers = client.batch_outcomes([("eth_getBlockByHash", [block_hash, False]) for block_hash in part])
+        counts = client.batch_outcomes([("eth_getBlockTransactionCountByHash", [block_hash]) for block_hash in part])
         found |= dict.fromkeys(part, ())
-        for block_hash, block in zip(part, answers, strict=True):
-            if isinstance(block, dict) and block["transactions"]:
+        for block_hash, count in zip(part, counts, strict=True):
+            if isinstance(count, str) and int(count, 16):
                 found[block_hash] = _results_of_block(client, block_hash)
     return found
 

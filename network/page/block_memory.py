@@ -21,6 +21,8 @@ OVERLAP: Final = 8
 """The number of heights that are requested again after a change of the head. Most reorganisations are smaller."""
 BLOCKS_MAX: Final = 1_024
 _PER_CALL: Final = 32
+_HEADER_AND_COUNT: Final = ("eth_getHeaderByHash", "eth_getBlockTransactionCountByHash")
+"""Instead of whole blocks, which have up to 400 KB of hashes each."""
 
 
 class Mark(NamedTuple):
@@ -108,13 +110,14 @@ class BlockMemory:
         ]
         for start in range(0, len(wanted), _PER_CALL):
             portion = wanted[start : start + _PER_CALL]
-            for content in client.batch([("eth_getBlockByHash", [block_hash, False]) for block_hash in portion]):
-                if isinstance(content, dict):
+            answers = client.batch([(method, [block_hash]) for block_hash in portion for method in _HEADER_AND_COUNT])
+            for content, count in zip(answers[::2], answers[1::2], strict=True):
+                if isinstance(content, dict) and count is not None:
                     block = self._block(str(content["hash"]), str(content["parentHash"]), int(content["number"], 16))
                     block.timestamp = int(content["timestamp"], 16)
                     block.gas_used = int(content["gasUsed"], 16)
                     block.gas_limit = int(content["gasLimit"], 16)
-                    block.transactions = len(content["transactions"])
+                    block.transactions = int(count, 16)
 
     def note_tree(self, tree: Iterable[TreeBlock]) -> None:
         """Add the positions of blocks in the nodes' own trees."""

@@ -47,6 +47,9 @@ class Told:
             return hex(self.used)
         if method == "eth_getBlockByNumber":
             return self._block(int(parameters[0], 16))
+        if method == "eth_getBlockTransactionCountByHash":
+            assert parameters[0] in self.hashes, "a node forgets what it has left"
+            return hex(parameters[0] in self.done)
         if method == "eth_getBlockByHash":
             assert parameters[0] in self.hashes, "a node forgets what it has left"
             names = [self.done[parameters[0]][0]] if parameters[0] in self.done else []
