@@ -35,7 +35,7 @@ from evmesh.node.runtime.task_scope import TaskScope
 from evmesh.node.state.pinned import NotHere
 from evmesh.node.telemetry.logs import Log
 from evmesh.node.txpool.pool import TxPool
-from evmesh.node.txpool.rejection import PoolRejected
+from evmesh.node.txpool.rejection import PoolCode, PoolRejected
 from evmesh.node.types.blobs import InvalidSidecar, Sidecar, decode_wrapped, encode_wrapped
 from evmesh.node.types.invalid import InvalidTransaction
 from evmesh.node.types.transactions import BLOB, Transaction, decode
@@ -86,6 +86,7 @@ SERVED_BYTES: Final = Rate(4 * 1024 * 1024, 16 * 1024 * 1024)
 
 NOTED: Final = IGNORE("")
 """Neither changes the score nor is logged."""
+_NO_ROOM: Final = (PoolCode.POOL_FULL, PoolCode.UNDERPRICED)
 
 
 class _PeerState:
@@ -132,6 +133,7 @@ class TransactionExchange:
         self._peers: dict[NodeId, _PeerState] = {}
         self._missing = FetchTable(FETCHES)
         self._seen: BoundedCache[Hash32, int] = BoundedCache(SEEN_MAX)  # hash -> when
+        self._no_room: BoundedCache[Hash32, int] = BoundedCache(SEEN_MAX)  # hash -> when the full pool refused it
         self._added: list[Hash32] = []  # since the last late announcements
         self._outgoing: dict[Hash32, Transaction] = {}
         self._outgoing_bytes = 0
@@ -197,9 +199,12 @@ class TransactionExchange:
 
     def _unknown(self, hashes: Iterable[Hash32]) -> list[Hash32]:
         """Those that are not in the pool and were not seen recently."""
-        seen, since_ms = self._seen.get, self._runtime.clock.monotonic_ms() - self._seen_kept_ms
-        absent = self._pool.unknown(hashes)
-        return [tx_hash for tx_hash in absent if (seen_ms := seen(tx_hash)) is None or seen_ms <= since_ms]
+        now_ms = self._runtime.clock.monotonic_ms()
+        unknown = _not_since(self._seen, now_ms - self._seen_kept_ms, self._pool.unknown(hashes))
+        if self._no_room and self._pool.is_half_full:
+            # peers announce these twice a second, and fetching them each time would leave no time for blocks
+            return _not_since(self._no_room, now_ms - SEEN_MS, unknown)
+        return unknown
 
     # --- sending ---
 
@@ -377,6 +382,8 @@ class TransactionExchange:
                     verdicts.append(REJECT(f"transaction 0x{tx.hash.hex()}: {problem.message}"))
                 else:
                     self._log.debug("transaction not taken", hash=tx.hash, peer=short(node_id), why=str(problem))
+                if self._decided is not None and isinstance(problem, PoolRejected) and problem.code in _NO_ROOM:
+                    self._no_room.put(tx.hash, self._runtime.clock.monotonic_ms())
             finally:
                 self._from_peer = False
         if added:
@@ -387,6 +394,12 @@ class TransactionExchange:
             ]
             self._plan_announcements(added, unreached)
         return verdicts
+
+
+def _not_since(times: BoundedCache[Hash32, int], since_ms: int, hashes: Iterable[Hash32]) -> list[Hash32]:
+    """The hashes that have no later time than ``since_ms``."""
+    time_of = times.get
+    return [tx_hash for tx_hash in hashes if (time_ms := time_of(tx_hash)) is None or time_ms <= since_ms]
 
 
 def _worst(verdicts: list[Verdict]) -> Verdict:

@@ -93,6 +93,11 @@ class TxPool:
     def __contains__(self, transaction_hash: bytes) -> bool:
         return transaction_hash in self._by_hash
 
+    @property
+    def is_half_full(self) -> bool:
+        """Whether at least half of the places or bytes are taken."""
+        return 2 * len(self._by_hash) >= self._config.slots_max or 2 * self._bytes >= self._config.bytes_max
+
     def __len__(self) -> int:
         return len(self._by_hash)
 

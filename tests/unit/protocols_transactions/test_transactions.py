@@ -343,6 +343,20 @@ def test_with_blocks_on_demand_what_was_refused_or_dropped_comes_again_at_once(p
     assert pools.all_have(tx)
 
 
+@pytest.mark.parametrize(("slots", "wait_ms"), [(5, 600), (3, transactions.SEEN_MS)])
+def test_with_blocks_on_demand_a_full_pool_waits_before_it_fetches_again(pools: Pools, slots, wait_ms) -> None:
+    pools.decided = {"a": 0, "b": 0}
+    pools.mesh("a", "b")
+    pool, tx = pools.pools["b"], transaction(0)
+    pool._config = replace(pool._config, slots_max=2)
+    pools.hand_in("b", *transfers(1, 2))
+    pools.hand_in("a", tx)
+    pools.world.wait(3000)
+    assert len([one for one in pools.sent if one[:3] == ("a", "b", BATCH)]) == 1
+    pool._config = replace(pool._config, slots_max=slots)
+    pools.world.until(lambda: pools.all_have(tx), wait_ms)
+
+
 def test_what_users_undid_does_not_come_back_from_a_node_that_is_behind(pools: Pools) -> None:
     pools.decided = {"a": 7, "b": 8}
     pools.mesh("a", "b")
