@@ -10,6 +10,7 @@ from evmesh.network.failures import BadInput
 from evmesh.network.fork_source import Source, place_of, read_header, read_url, without_secrets
 from evmesh.network.remote import endpoint as endpoints
 from evmesh.network.remote.fetching import HISTORY, Fetching, NotFetched
+from evmesh.node.chain.contents import Contents
 from evmesh.node.chain.pinned_facts import CALL_BYTES_MIN, PinnedFacts
 from evmesh.node.crypto.hashes import EMPTY_TRIE_ROOT
 from evmesh.node.primitives.hexadecimal import to_data
@@ -213,7 +214,7 @@ async def test_another_chain_is_refused(tmp_path, other):
 async def test_older_blocks_are_ancestors_of_the_pinned_one(tmp_path, monkeypatch, lies):
     """The pinned state has the hashes of the last blocks (EIP-2935)."""
     older = make_genesis(number="0x9").block()
-    told = block_json(make_genesis(number="0x9", extraData="0x01").block() if lies else older, False)
+    told = block_json(Contents(make_genesis(number="0x9", extraData="0x01").block() if lies else older), False)
     history = {HISTORY: GenesisAccount(nonce=1, code=CODE, storage={9: int.from_bytes(older.hash, "big")})}
     monkeypatch.setitem(globals(), "ALLOC", ALLOC | history)
     remote, number = Remote(), (9).to_bytes(8, "big")
