@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Final
+import asyncio
+from collections.abc import Coroutine, Sequence
+from typing import Any, Final
 
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.contents import Contents
@@ -40,6 +41,7 @@ class BlockLookup:
         self._chain = chain
         self._pending = pending
         self._lane = lane
+        self._reading = asyncio.Lock()
 
     def number(self, block: BlockNumber) -> int:
         """The height of a tag or number. ``pending`` is one above the head."""
@@ -169,9 +171,21 @@ class BlockLookup:
         """The blob base fee of this block in wei; None if its fork has no blobs."""
         return None if header.excess_blob_gas is None else block_blob_base_fee(header, self._chain.spec_for(header))
 
-    def receipt(self, contents: Contents, index: int) -> Json:
-        """One receipt of a stored block as JSON."""
-        return encoding.receipt(contents, index, self.blob_base_fee)
+    def receipt(self, header: Header, index: int) -> Json | Coroutine[Any, Any, Json | None] | None:
+        """One receipt as JSON, or a coroutine for it if a large block must be read. None if the block is not stored."""
+        if self._chain.store.is_cached(header.hash) or are_small(header):
+            return self._receipt(header, index)
+        return self._receipt_later(header, index)
+
+    async def _receipt_later(self, header: Header, index: int) -> Json | None:
+        async with self._reading:  # of many requests for the same block, only the first needs the worker
+            if self._chain.store.is_cached(header.hash):
+                return self._receipt(header, index)
+            return await self._lane.run(self._receipt, header, index)
+
+    def _receipt(self, header: Header, index: int) -> Json | None:
+        contents = self._chain.contents_of(header.hash)
+        return None if contents is None else encoding.receipt(contents, index, self.blob_base_fee)
 
     async def receipts(self, header: Header, indexes: Sequence[int] | None = None) -> list[Json] | None:
         """These receipts of a block as JSON, by default all. None if the block is not stored."""
@@ -184,7 +198,7 @@ class BlockLookup:
         if contents is None:
             return None
         chosen = range(len(contents.receipts)) if indexes is None else indexes
-        return [self.receipt(contents, index) for index in chosen]
+        return [encoding.receipt(contents, index, self.blob_base_fee) for index in chosen]
 
 
 def require_state(chain: Chain, header: Header) -> None:

@@ -10,7 +10,6 @@ from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.primitives.scalars import Hash32
 from evmesh.node.rpc import encoding
 from evmesh.node.rpc.api import Api
-from evmesh.node.rpc.block_lookup import are_small
 from evmesh.node.rpc.dev_shown import after_sending, show_when_included
 from evmesh.node.rpc.errors import RpcError, refused
 from evmesh.node.rpc.methods import Json, block_method, method
@@ -18,7 +17,6 @@ from evmesh.node.rpc.parameters import BlockNumber
 from evmesh.node.txpool.rejection import PoolRejected
 from evmesh.node.types import transactions
 from evmesh.node.types.blobs import InvalidSidecar, Sidecar, decode_wrapped
-from evmesh.node.types.blocks import Header
 from evmesh.node.types.invalid import InvalidTransaction, TransactionReason
 from evmesh.node.types.transactions import BLOB, Transaction
 
@@ -151,14 +149,4 @@ def get_transaction_receipt(api: Api, transaction_hash: Hash32) -> Json | Corout
     """The receipt of a mined transaction; null if it is in the pool or unknown."""
     location = api.backend.chain.transaction_location(transaction_hash)
     header = None if location is None else api.backend.chain.header_by_hash(location[0])
-    if location is None or header is None:
-        return None
-    if not api.backend.chain.store.is_cached(header.hash) and not are_small(header):
-        return _receipt_later(api, header, location[1])
-    contents = api.backend.chain.contents_of(header.hash)
-    return None if contents is None else api.blocks.receipt(contents, location[1])
-
-
-async def _receipt_later(api: Api, header: Header, index: int) -> Json | None:
-    receipts = await api.blocks.receipts(header, [index])
-    return None if receipts is None else receipts[0]
+    return None if location is None or header is None else api.blocks.receipt(header, location[1])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 from typing import Final
 
@@ -76,6 +77,7 @@ class FeeOracle:
     def __init__(self, chain: Chain, lane: WorkLane) -> None:
         self._chain = chain
         self._lane = lane
+        self._sampling = asyncio.Lock()
         self._fees: BoundedCache[Hash32, BlockFees] = BoundedCache(TIPS_KEPT, lambda fees: len(fees.tips) + 8)
         self._samples: BoundedCache[Hash32, tuple[tuple[int, ...], ...]] = BoundedCache(HEADS_KEPT)
         """By head: the lowest tips of each of the last SAMPLED_BLOCKS blocks, oldest first."""
@@ -86,7 +88,11 @@ class FeeOracle:
 
     async def tip(self) -> int:
         """The suggested tip in wei per gas. Raises RpcError if large blocks must be read and the worker is busy."""
-        tips = sorted([tip for lowest in await self._sampled(self._chain.head) for tip in lowest])
+        sampled = self._samples.get(self._chain.head.hash)
+        if sampled is None:
+            async with self._sampling:  # of many requests after a new block, only the first needs the worker
+                sampled = await self._sampled(self._chain.head)
+        tips = sorted([tip for lowest in sampled for tip in lowest])
         return min(tips[(len(tips) - 1) * SUGGESTED_PERCENTILE // 100], TIP_MAX) if tips else DEFAULT_TIP
 
     async def _sampled(self, head: Header) -> tuple[tuple[int, ...], ...]:

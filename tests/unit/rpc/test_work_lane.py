@@ -122,3 +122,18 @@ async def test_the_lanes_leave_a_worker_for_blocks(devnet: Any) -> None:
         await asyncio.gather(*stuck)
         workers.close()
     assert devnet.api.lane is not devnet.api.trace_lane
+
+
+async def test_many_requests_for_receipts_of_a_large_block_take_one_place(rpc: Any) -> None:
+    devnet = rpc.make_devnet(replace(RpcLimits(), calls_queued_max=2))
+    sent = await devnet.send(devnet.signed(to=rpc.LOOPER, gas_limit=3_000_000))
+    devnet.chain.store.forget(await devnet.mine())
+    receipts = await asyncio.gather(*(devnet.ask("eth_getTransactionReceipt", sent) for _ in range(10)))
+    assert [receipt["gasUsed"] for receipt in receipts] == [hex(3_000_000)] * 10
+
+
+async def test_many_requests_for_the_tip_after_a_large_block_take_one_place(rpc: Any) -> None:
+    devnet = rpc.make_devnet(replace(RpcLimits(), calls_queued_max=2))
+    await devnet.send(devnet.signed(to=rpc.LOOPER, gas_limit=3_000_000, max_priority_fee_per_gas=7))
+    await devnet.mine()
+    assert await asyncio.gather(*(devnet.ask("eth_maxPriorityFeePerGas") for _ in range(10))) == ["0x7"] * 10
