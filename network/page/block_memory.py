@@ -22,7 +22,7 @@ OVERLAP: Final = 8
 BLOCKS_MAX: Final = 1_024
 _PER_CALL: Final = 32
 _HEADER_AND_COUNT: Final = ("eth_getHeaderByHash", "eth_getBlockTransactionCountByHash")
-"""Instead of whole blocks, which have up to 400 KB of hashes each."""
+"""The page asks for these instead of whole blocks, which have up to 400 KB of hashes each."""
 
 
 class Mark(NamedTuple):

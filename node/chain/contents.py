@@ -15,14 +15,15 @@ from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.execution.block import block_size
 from evmesh.node.primitives.scalars import Hash32
 from evmesh.node.types.blocks import Block, Header, packed_block
-from evmesh.node.types.receipts import Receipt, gas_and_log_count, own_receipt, split_receipts
+from evmesh.node.types.receipts import Receipt, decode_own_receipt, gas_and_log_count, split_receipts
 from evmesh.node.types.transactions import Transaction, encoding_in, from_block_item, restore_senders
 
 ALTERNATIVES_MAX: Final = 8
 """Searching an encoded receipt for more addresses or topics takes longer than decoding it."""
 TRANSFER_BYTES: Final = 1_024
+"""The memory of a decoded transfer."""
 LOG_BYTES: Final = 300
-"""The memory of a decoded transfer or of its receipt, and of a log without its data."""
+"""The memory of a decoded log without its data."""
 
 T = TypeVar("T")
 
@@ -47,7 +48,7 @@ class Contents:
 
     @cached_property
     def weight(self) -> int:
-        """What these contents count in a cache."""
+        """The size of these contents in a cache, in transfers."""
         return weight(self.transactions, self.receipts)
 
     @cached_property
@@ -71,7 +72,7 @@ class Contents:
         return self._before[1]
 
     def may_have(self, groups: Iterable[Sequence[bytes]]) -> Iterable[int]:
-        """The indexes of all receipts with an address or topic of each group, and possibly of others."""
+        """The indexes of the receipts that may have an address or topic of each group. Callers must check the logs."""
         return range(len(self.receipts))
 
     @cached_property
@@ -97,7 +98,7 @@ class PackedContents(Contents):
         self.weight = max(len(transactions), (len(body) + len(receipts)) // TRANSFER_BYTES)
         self.senders_fit = senders is None or len(senders) == 20 * len(transactions)
 
-        # not methods: a circle of references would keep the bytes in memory until the next garbage collection
+        # not methods: a reference cycle would keep the bytes in memory until the next garbage collection
         def transaction(index: int) -> Transaction:
             tx = from_block_item(transactions[index])
             if senders is not None:
@@ -105,7 +106,7 @@ class PackedContents(Contents):
             return tx
 
         self.transactions = _Decoding(len(transactions), transaction)
-        self.receipts = _Decoding(len(encoded_receipts), lambda index: own_receipt(encoded_receipts[index]))
+        self.receipts = _Decoding(len(encoded_receipts), lambda index: decode_own_receipt(encoded_receipts[index]))
 
     def unpacked(self) -> Contents:
         """A decoded copy."""

@@ -32,7 +32,7 @@ CACHED_TRANSACTIONS: Final = 4_096
 REMEMBERED_TRANSACTIONS_MAX: Final = CACHED_TRANSACTIONS // 2
 """Nodes cache a larger block only if somebody reads it. Decoded, two such blocks can take 25 MB."""
 UNPACKED_TRANSACTIONS_MAX: Final = 512
-"""The contents of such a block are decoded at once. That takes a few milliseconds, and later reads are quicker."""
+"""A block up to this size is decoded as a whole. That takes a few milliseconds, and later reads are quicker."""
 STATE_FROM: Final = "state-from"
 BLOCKS_FROM: Final = "blocks-from"
 

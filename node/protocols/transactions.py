@@ -198,11 +198,11 @@ class TransactionExchange:
         self._missing.drop_peer(node_id)
 
     def _unknown(self, hashes: Iterable[Hash32]) -> list[Hash32]:
-        """Those that are not in the pool and were not seen recently."""
+        """Those that are not in the pool, and were not seen or refused for lack of room recently."""
         now_ms = self._runtime.clock.monotonic_ms()
         unknown = _not_since(self._seen, now_ms - self._seen_kept_ms, self._pool.unknown(hashes))
         if self._no_room and self._pool.is_half_full:
-            # peers announce these twice a second, and fetching them each time would leave no time for blocks
+            # peers announce refused transactions twice a second; fetching them each time would leave no time for blocks
             return _not_since(self._no_room, now_ms - SEEN_MS, unknown)
         return unknown
 
@@ -397,7 +397,7 @@ class TransactionExchange:
 
 
 def _not_since(times: BoundedCache[Hash32, int], since_ms: int, hashes: Iterable[Hash32]) -> list[Hash32]:
-    """The hashes that have no later time than ``since_ms``."""
+    """The hashes that ``times`` has not recorded after ``since_ms``."""
     time_of = times.get
     return [tx_hash for tx_hash in hashes if (time_ms := time_of(tx_hash)) is None or time_ms <= since_ms]
 

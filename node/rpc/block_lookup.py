@@ -30,7 +30,7 @@ INLINE_BLOCKS_MAX: Final = 32
 
 
 def are_small(*headers: Header) -> bool:
-    """Whether the event loop may read these blocks itself: that is quicker than the way to a worker thread and back."""
+    """Whether these blocks are so small that reading them on the event loop is quicker than using a worker thread."""
     return len(headers) <= INLINE_BLOCKS_MAX and sum([header.gas_used for header in headers]) <= INLINE_GAS_MAX
 
 
@@ -184,8 +184,8 @@ class BlockLookup:
             return await self._lane.run(self._receipt, header, index)
 
     def _receipt(self, header: Header, index: int) -> Json | None:
-        contents = self._chain.contents_of(header.hash)
-        return None if contents is None else encoding.receipt(contents, index, self.blob_base_fee)
+        found = self._receipts(header, (index,))
+        return None if found is None else found[0]
 
     async def receipts(self, header: Header, indexes: Sequence[int] | None = None) -> list[Json] | None:
         """These receipts of a block as JSON, by default all. None if the block is not stored."""

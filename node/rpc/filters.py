@@ -33,7 +33,7 @@ from evmesh.node.types.transactions import Transaction, decode
 BLOCKS_KEPT: Final = 4_096
 TRANSACTIONS_KEPT: Final = 16_384
 TRANSACTION_BYTES: Final = 4_096
-"""A transaction counts once more for so many bytes, so that the log holds at most 64 MiB."""
+"""A transaction takes one more place for each 4 KiB of its size, so that the log holds at most 64 MiB."""
 TRIM_BLOCKS: Final = 16
 TRIM_TRANSACTIONS: Final = 1_024
 """After so many new events, those that all filters have read are dropped."""
@@ -254,7 +254,7 @@ class Filters:
         return [encoding.pending_transaction(tx) for tx in transactions if tx is not None]
 
     async def _new_logs(self, key: str, found: Filter, criteria: LogCriteria) -> list[Any]:
-        """The position only moves on with the answer, so that a poll that fails loses nothing."""
+        """The logs since the last poll. The filter advances only after the search, so a failed poll loses nothing."""
         position, blocks = found.position, self._unread(self._blocks, key, found)
         enough = Deadline(self._clock, self._limits.call_time_ms // 2)
         if are_small(*(item.header for item in blocks)):
@@ -269,7 +269,8 @@ class Filters:
     def _logs(self, blocks: list[BlockEvent], criteria: LogCriteria, enough: Deadline) -> tuple[list[Any], int]:
         """Matching logs of new blocks, and those of reverted blocks again, with ``removed`` set.
 
-        Also returns the number of blocks that it has searched. It stops after the block that reaches half of a limit.
+        Also returns the number of blocks that it has searched. It stops early at half of the limit for logs, bytes or
+        time, because the last block can add many more.
         """
         answer: list[Any] = []
         size = 0

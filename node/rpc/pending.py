@@ -92,7 +92,7 @@ class PendingBlocks:
     async def refresh(self) -> None:
         """Wait for a pending block that is up to date. Raises RpcError if the worker thread is too busy.
 
-        Requests share a build that begins after they have come. An earlier one may lack their clients' transactions.
+        Waiting requests share the next build. The one in progress may lack the transactions that their clients sent.
         """
         wanted, deadline = self._begun + 1, self._lane.deadline()
         async with self._building:

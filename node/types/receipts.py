@@ -146,7 +146,7 @@ def split_receipts(data: bytes) -> list[bytes]:
     return [rlp.as_bytes(item, "receipt") for item in rlp.decode_list(data)]
 
 
-def own_receipt(data: bytes) -> Receipt:
+def decode_own_receipt(data: bytes) -> Receipt:
     """As ``decode_receipt``, but several times as fast. Only for a node's own data: the fields are unchecked."""
     kind, encoded = _type_and_list(data)
     fields: Any = rlp.decode(encoded)

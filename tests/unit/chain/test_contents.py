@@ -76,8 +76,8 @@ async def test_packed_contents_equal_decoded_ones(both):
 )
 async def test_a_search_decodes_only_receipts_that_may_match(both, monkeypatch, wanted, positions, decoded):
     writer, reader, block = both
-    read, real = [], contents.own_receipt
-    monkeypatch.setattr(contents, "own_receipt", lambda data: read.append(data) or real(data))
+    read, real = [], contents.decode_own_receipt
+    monkeypatch.setattr(contents, "decode_own_receipt", lambda data: read.append(data) or real(data))
     found = logs_of_block(reader, block.header, wanted)
     assert [(log.transaction_index, log.log_index) for log in found] == positions
     assert found == logs_of_block(writer, block.header, wanted)
