@@ -153,7 +153,7 @@ class Node:
             self.pool.on_added.append(self._tell_of_work)
         else:
             ahead.on_ready = self._tell_of_work
-            self.pool.on_added.append(lambda tx, local: ahead.begin(tx))
+            self.pool.on_added.append(lambda tx, local: ahead.begin(self.pool.executable_from(tx)))
         if self.ledger is not None:
             self.ledger.queue.on_added = self._on_order
             self.ledger.on_dropped = lambda order: self.pool.drop(order.hash if isinstance(order, Drop) else None)

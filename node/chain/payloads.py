@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import suppress
 from dataclasses import field
 from typing import Final, ParamSpec, TypeVar
 
@@ -16,7 +15,7 @@ from evmesh.node.chain.candidates import Candidate, Candidates
 from evmesh.node.chain.feed import Executed
 from evmesh.node.chain.ground import preimages
 from evmesh.node.chain.pinned_facts import CannotFetch, PinnedFacts
-from evmesh.node.chain.reading_ahead import ReadingAhead
+from evmesh.node.chain.reading_ahead import REHEARSAL_GAS, ReadingAhead
 from evmesh.node.chain.rules import ChainRules
 from evmesh.node.chain.store import ChainStore
 from evmesh.node.chain.views import Views
@@ -25,6 +24,7 @@ from evmesh.node.evm.machine import VirtualMachine
 from evmesh.node.execution.block import BlockResult, apply_block
 from evmesh.node.execution.builder import BuiltBlock, PayloadAttributes, build_block
 from evmesh.node.execution.context import Parent
+from evmesh.node.execution.rehearsal import missing_facts
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Hash32
 from evmesh.node.runtime.runtime import Runtime
@@ -94,7 +94,7 @@ class Payloads:
         self._too_slow: dict[Hash32, None] = {}
         """Hashes of transactions that took longer than ALONE_MS_MAX, oldest first."""
         self._pinned = pinned
-        self.ahead = None if pinned is None else ReadingAhead(pinned, runtime, log, self._run_alone)
+        self.ahead = None if pinned is None else ReadingAhead(pinned, runtime, log, self._rehearse)
         self._tried: Transaction | None = None
         """The candidate that the builder took last, on a pinned block's state."""
 
@@ -128,12 +128,14 @@ class Payloads:
                 self._log.warning("a block waits for state of the pinned block", why=str(problem))
                 await asyncio.sleep(FETCH_PAUSE_SECONDS)
 
-    def _run_alone(self, tx: Transaction) -> None:
+    def _rehearse(self, transactions: Sequence[Transaction]) -> dict[Hash32, NotHere]:
         parent = self.head_of_chain()
         attributes = PayloadAttributes(timestamp=parent.timestamp + 1, prev_randao=parent.prev_randao, coinbase=PIN)
         spec = self._rules.next_spec(parent, attributes.timestamp)
-        with suppress(InvalidBlock, MissingNode):  # whoever builds the block judges that
-            build_block(self.parent(parent), attributes, (tx,), spec, self._vm)
+        try:
+            return missing_facts(self.parent(parent), attributes, transactions, spec, self._vm, REHEARSAL_GAS)
+        except MissingNode:  # the state was pruned meanwhile; the builder of a block finds what is missing
+            return {}
 
     async def execute(self, block: Block, operations: tuple[Operation, ...] = ()) -> PayloadStatus:
         """Apply ``operations`` and ``block`` to the parent's state and compare the result with every header field."""
@@ -214,7 +216,7 @@ class Payloads:
             try:
                 return await self._run(gas, self._build, parent, attributes, candidates, deadline_ms)
             except NotHere as missing:
-                if self._tried is None or self.ahead is None or not self.ahead.begin(self._tried, missing):
+                if self._tried is None or self.ahead is None or not self.ahead.missed(self._tried, missing, candidates):
                     await self._fetch(missing)
 
     def _build(

@@ -1,77 +1,137 @@
 """On top of another chain's state, a transaction must wait until this machine has all state that it reads.
 
-    into the pool ─▶ execute it alone ─▶ a fact is missing ─▶ fetch it, execute again ─▶ nothing is missing ─▶ ready
+    into the pool ─▶ rehearse it ─▶ a fact is missing ─▶ fetch it, rehearse again ─▶ nothing is missing ─▶ ready
 
-So a proposer never waits for a remote node. If a fact cannot be fetched, only this transaction has to wait.
+So a proposer never waits for a remote node. If a fact cannot be fetched, only this transaction and the later ones of
+its sender have to wait. One worker rehearses all transactions that have come meanwhile.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import asyncio
+from collections import Counter, deque
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from evmesh.node.chain.pinned_facts import CannotFetch, PinnedFacts
+from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Hash32
 from evmesh.node.runtime.runtime import Runtime
 from evmesh.node.runtime.task_scope import TaskScope
+from evmesh.node.runtime.wakeup import Wakeup
 from evmesh.node.state.pinned import NotHere
 from evmesh.node.telemetry.logs import Log
 from evmesh.node.types.transactions import Transaction
 
 ROUNDS_MAX: Final = 10_000
-"""The maximum number of fetches for one transaction. Its gas cannot pay for more slots."""
+"""The maximum number of fetches for one job. The gas of a transaction cannot pay for more slots."""
+FETCHES_AT_ONCE: Final = 16
+"""Each fetch has a connection, and macOS allows a process only 256 open files by default."""
+REHEARSAL_GAS: Final = 30_000_000
+"""One call of the worker begins no more transactions after this gas."""
+
+Rehearse = Callable[[Sequence[Transaction]], dict[Hash32, NotHere]]
+"""Executes transactions on the head's state, and returns the first missing fact of each that lacks one."""
+
+
+@frozen
+class _Job:
+    """Transactions of one sender in nonce order. Each may need the effects of the earlier ones."""
+
+    transactions: Sequence[Transaction]
+    held: Hash32
+    """The first one that may lack a fact. Blocks leave it out, and with it the later ones."""
+    fetches: int = 0
 
 
 class ReadingAhead:
     """The transactions that wait for facts."""
 
-    def __init__(
-        self, pinned: PinnedFacts, runtime: Runtime, log: Log, run_alone: Callable[[Transaction], None]
-    ) -> None:
-        """``run_alone``: execute a transaction on the head's state and forget the result. Raises NotHere."""
+    def __init__(self, pinned: PinnedFacts, runtime: Runtime, log: Log, rehearse: Rehearse) -> None:
         self._pinned = pinned
         self._runtime = runtime
         self._log = log
-        self._run_alone = run_alone
-        self._waiting: dict[Hash32, None] = {}
+        self._rehearse = rehearse
+        self._held: Counter[bytes] = Counter()
+        """How many jobs hold each transaction."""
+        self._jobs: deque[_Job] = deque()
+        self._work = Wakeup()
+        self._fetching = asyncio.Semaphore(FETCHES_AT_ONCE)
         self._scope: TaskScope | None = None
         self.on_ready: Callable[[], None] = lambda: None
         """Called when a transaction is ready for a block."""
 
     def __contains__(self, transaction_hash: bytes) -> bool:
-        return transaction_hash in self._waiting
+        return transaction_hash in self._held
 
     def start(self, scope: TaskScope) -> None:
-        """Use tasks of ``scope`` for fetching from now on."""
+        """Rehearse and fetch in tasks of ``scope`` from now on."""
         self._scope = scope
+        scope.spawn(self._rehearse_jobs(), "read ahead")
 
-    def begin(self, tx: Transaction, missing: NotHere | None = None) -> bool:
-        """Keep the transaction out of blocks until all facts that it reads are here.
+    def begin(self, transactions: Sequence[Transaction]) -> None:
+        """Keep transactions of one sender, in nonce order, out of blocks until all facts that they read are here."""
+        if transactions and self._scope is not None and transactions[0].hash not in self._held:
+            self._held[transactions[0].hash] += 1
+            self._add(_Job(transactions, transactions[0].hash))
 
-        ``missing``: the first missing one.
+    def missed(self, tx: Transaction, missing: NotHere, candidates: Sequence[Transaction]) -> bool:
+        """As ``begin``, for a candidate of a block that lacked a fact. False before ``start`` and while the node stops.
 
-        False before ``start`` and while the node stops.
+        The sender's other candidates are rehearsed with it. Else each of them could cost another block.
         """
+        senders = [candidate for candidate in candidates if candidate.sender == tx.sender]
+        return self._fetch_soon(_Job(senders, tx.hash), missing)
+
+    def _add(self, job: _Job) -> None:
+        self._jobs.append(job)
+        self._work.ring()
+
+    def _release(self, job: _Job) -> None:
+        self._held[job.held] -= 1
+        if not self._held[job.held]:
+            del self._held[job.held]
+
+    async def _rehearse_jobs(self) -> None:
+        while True:
+            while not self._jobs:
+                await self._work.wait()
+            jobs = self._next_jobs()
+            missing = await self._runtime.workers.run(self._rehearse, [tx for job in jobs for tx in job.transactions])
+            for job in jobs:
+                lacking = [tx.hash for tx in job.transactions if tx.hash in missing]
+                if lacking and job.fetches < ROUNDS_MAX:
+                    facts = dict.fromkeys(fact for tx_hash in lacking for fact in missing[tx_hash].facts)
+                    together = NotHere(*facts, block=missing[lacking[0]].block)
+                    self._fetch_soon(_Job(job.transactions, lacking[0], job.fetches + 1), together)
+                self._release(job)
+            self.on_ready()
+
+    def _next_jobs(self) -> list[_Job]:
+        """The oldest jobs that fit into REHEARSAL_GAS, or a single larger one."""
+        jobs: list[_Job] = []
+        gas = 0
+        while self._jobs:
+            gas += sum([tx.gas_limit for tx in self._jobs[0].transactions])
+            if jobs and gas > REHEARSAL_GAS:
+                break
+            jobs.append(self._jobs.popleft())
+        return jobs
+
+    def _fetch_soon(self, job: _Job, missing: NotHere) -> bool:
         if self._scope is None or self._scope.closing:
             return False
-        if tx.hash not in self._waiting:
-            self._waiting[tx.hash] = None
-            self._scope.spawn(self._make_ready(tx, missing), "read ahead")
+        self._held[job.held] += 1
+        self._scope.spawn(self._fetch(job, missing), "fetch ahead")
         return True
 
-    async def _make_ready(self, tx: Transaction, missing: NotHere | None) -> None:
+    async def _fetch(self, job: _Job, missing: NotHere) -> None:
         try:
-            for _ in range(ROUNDS_MAX):
-                try:
-                    if missing is not None:
-                        await self._pinned.fetch(missing)
-                    await self._runtime.workers.run(self._run_alone, tx)
-                    return
-                except NotHere as more:
-                    missing = more
+            async with self._fetching:
+                await self._pinned.fetch(missing)
         except CannotFetch as problem:
-            self._log.warning("a transaction waits for state of the pinned block", tx=tx.hash, why=str(problem))
-        finally:
-            # also after a failure, so that the next block tries again
-            del self._waiting[tx.hash]
+            self._log.warning("a transaction waits for state of the pinned block", tx=job.held, why=str(problem))
+            self._release(job)  # so that the next block tries again
             self.on_ready()
+        else:
+            self._add(job)

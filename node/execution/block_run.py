@@ -116,7 +116,7 @@ class BlockRun:
             self.settle()
         return system_call(target, data, self._journal, self._context)
 
-    def apply(self, tx: Transaction, tracer: Tracer | None = None) -> TransactionResult:
+    def apply(self, tx: Transaction, tracer: Tracer | None = None, any_nonce: bool = False) -> TransactionResult:
         """Check and execute the next transaction. Raises InvalidTransaction without changing anything."""
         environment = self._context.block
         if tracer is not None:
@@ -132,6 +132,7 @@ class BlockRun:
             blob_base_fee=environment.blob_base_fee,
             gas_available=self.gas_left,
             blob_gas_available=self._blob_gas_max - self._blob_gas_used,
+            any_nonce=any_nonce,
         )
         if tx.type == UNSIGNED and tx.to == ORDERS:
             self.settle()

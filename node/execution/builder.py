@@ -78,7 +78,7 @@ def build_block(
     InvalidBlock if the parent's state allows no block at all, for instance because a request contract fails.
     """
     assert attributes.timestamp > parent.header.timestamp, "consensus gives a block a later timestamp than its parent"
-    draft = _draft(parent, attributes, spec)
+    draft = draft_header(parent, attributes, spec)
     journal = journal_on(parent.view, spec)
     run = run_of(draft, journal, parent, spec, vm)
     withdrawals = attributes.withdrawals if spec.has_in_header("withdrawals_root") else None
@@ -100,7 +100,7 @@ def build_block(
     return BuiltBlock(block, result, skipped)
 
 
-def _draft(on: Parent, attributes: PayloadAttributes, spec: Spec) -> Header:
+def draft_header(on: Parent, attributes: PayloadAttributes, spec: Spec) -> Header:
     """The header for execution. Roots and gas used are filled in afterwards."""
     parent = on.header
     following = next_header_fields(parent, spec, attributes.gas_limit_target, on.next_fields)

@@ -197,8 +197,12 @@ def check_transaction(
     blob_base_fee: int,
     gas_available: int,
     blob_gas_available: int,
+    any_nonce: bool = False,
 ) -> CheckedTransaction:
-    """Check whether ``tx`` is valid as the next transaction in a block. Fees in wei. Raises InvalidTransaction."""
+    """Check whether ``tx`` is valid as the next transaction in a block. Fees in wei. Raises InvalidTransaction.
+
+    ``any_nonce``: only for a rehearsal, whose results nobody keeps.
+    """
     static = check_static(tx, spec, chain_id, gas_available)
     sender = static.sender
     if not tx.is_free:
@@ -212,7 +216,7 @@ def check_transaction(
             )
         check_blob_fee(tx, sender, blob_base_fee)
     nonce, balance, code = accounts.payer(sender)
-    if tx.nonce != nonce:
+    if tx.nonce != nonce and not any_nonce:
         raise nonce_mismatch(sender, tx.nonce, nonce)
     check_funds(sender, balance, maximum_cost(tx))
     if code and tx.type != UNSIGNED:

@@ -89,10 +89,9 @@ class AccountQueue:
         """Whether a transaction with a new nonce would be executable after ``put``."""
         return entry.tx.nonce == self.next_nonce and self._executable_cost + entry.cost <= self.account.balance
 
-    def executable(self) -> list[PooledTransaction]:
-        """The executable transactions in nonce order."""
-        first = self.account.nonce
-        return [self._by_nonce[nonce] for nonce in range(first, first + self.executable_count)]
+    def executable(self, first: int = 0) -> list[PooledTransaction]:
+        """The executable transactions in nonce order, from the nonce ``first`` on."""
+        return [self._by_nonce[nonce] for nonce in range(max(first, self.account.nonce), self.next_nonce)]
 
     def queued(self) -> list[PooledTransaction]:
         """The queued transactions in nonce order."""

@@ -131,6 +131,11 @@ class TxPool:
         account = None if self._view is None else self._view.account(address)
         return 0 if account is None else account.nonce
 
+    def executable_from(self, tx: Transaction) -> list[Transaction]:
+        """The executable transactions of this one's sender, from its nonce on."""
+        queue = self._queues.get(tx.sender)
+        return [] if queue is None else [entry.tx for entry in queue.executable(tx.nonce)]
+
     def transactions(self) -> list[Transaction]:
         """All transactions in order of arrival."""
         return [entry.tx for entry in self._by_hash.values()]

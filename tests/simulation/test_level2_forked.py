@@ -99,6 +99,16 @@ def test_a_program_uses_forked_contracts_in_virtual_time(origin, evmesh_start, t
         assert token.read("balanceOf", net.accounts[1].address, node=2) == 500
 
 
+@pytest.mark.parametrize("nonces", [range(40), range(39, -1, -1)], ids=["in order", "last first"])
+def test_many_transactions_of_a_sender_need_few_blocks(origin, evmesh_start, tmp_path, nonces):
+    settings = {"fork_url": origin[0].url, "fork_block_number": origin[0].block_number(), "fork_cache": str(tmp_path)}
+    with evmesh_start(on="simulator", **settings) as net:
+        sent = [net.send(5, bytes([0xA0, nonce] * 10), 1, nonce=nonce, gas=21_000) for nonce in nonces]
+        height = net[0].block_number()
+        last = max(int(net.wait_included(one)["blockNumber"], 16) for one in sent)
+    assert last <= height + 3
+
+
 def test_what_does_not_fit_is_refused(evmesh_start, capsys):
     with socket.socket() as silent:  # it refuses connections
         silent.bind(("127.0.0.1", 0))

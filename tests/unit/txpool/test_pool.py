@@ -117,12 +117,15 @@ def test_gap_waits_until_it_is_closed() -> None:
     assert pool.status() == (0, 2)
     assert pool.pending_nonce(SENDERS[0]) == 0
     assert list(pool.candidates()) == []
+    assert pool.executable_from(txs[1]) == []
     pool.add(txs[0], local=True)
+    assert pool.executable_from(txs[0]) == txs[:2]
     assert pool.status() == (2, 1)
     assert pool.pending_nonce(SENDERS[0]) == 2
     pool.add(txs[2], local=True)
     assert pool.status() == (4, 0)
     assert list(pool.candidates()) == txs
+    assert pool.executable_from(txs[2]) == txs[2:]
     content = pool.content()
     assert content.pending == {SENDERS[0]: {tx.nonce: tx for tx in txs}}
     assert content.queued == {}
