@@ -73,6 +73,9 @@ class MeshSwitch:
         self.mesh.deliver(self.node_id, node_id, topic, payload)
         return True
 
+    def is_congested(self, node_id: NodeId) -> bool:
+        return False
+
     def peer_ids(self) -> list[NodeId]:
         return self.mesh.peers_of(self.node_id)
 

@@ -73,8 +73,13 @@ class Sender:
         return LARGE_TOPIC if self._codec.is_large(message) else SMALL_TOPIC
 
     def _send(self, peer: NodeId, message: ConsensusMessage, payload: bytes) -> bool:
-        """Send the short form if there is one, else the payload. Returns False if the peer is not connected."""
+        """Send the short form if there is one, else the payload. Returns whether it was sent.
+
+        A peer behind a congested link gets no block: what it lacks is probably on the way. Else it will ask again.
+        """
         topic = self._topic(message)
+        if self._switch is None or (topic == LARGE_TOPIC and self._switch.is_congested(peer)):
+            return False
         if topic == LARGE_TOPIC and self.shorten(message, payload, peer):
             return True
-        return self._switch is not None and self._switch.send(peer, topic, payload)
+        return self._switch.send(peer, topic, payload)

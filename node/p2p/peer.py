@@ -8,6 +8,7 @@ from typing import Final
 
 from evmesh.node.p2p.identity import NodeId, short
 from evmesh.node.p2p.outbox import Outbox, OutboxOverflow
+from evmesh.node.p2p.pings import Pings
 from evmesh.node.p2p.rate_limit import Rate, TokenBucket
 from evmesh.node.p2p.session import Session, SessionBroken
 from evmesh.node.p2p.wire import (
@@ -107,13 +108,11 @@ class Peer:
         self.read_at_ms = self.connected_at_ms
         """When the latest frame arrived."""
         self.limits = {kind: TokenBucket(rate, self.connected_at_ms) for kind, rate in RATES.items()}
-        self.rtt_ms: int | None = None
+        self._pings = Pings(self.connected_at_ms)
         self._heard = True
         self._sending = False
         self._pause_ms = 0  # how long to read nothing, because the peer sends too much
         self._silent_ticks = 0
-        self._ping_number = 0
-        self._ping_sent_ms = 0
         self.ending = False
         """Whether ``disconnect`` was called."""
         self._ended = asyncio.Event()
@@ -183,7 +182,11 @@ class Peer:
             batch = self.outbox.take()
             if batch:
                 self._sending = True
-                await self.session.send(frame_of(batch))
+                sending = self.session.send(frame_of(batch))
+                # before the wait, which is part of the delay that the ping measures
+                if self._pings.is_due(self.session.bytes_out, self._clock.monotonic_ms()):
+                    self._ping(is_heartbeat=False)
+                await sending
                 self._sending = False
             else:
                 await self.outbox.filled.wait()
@@ -232,14 +235,19 @@ class Peer:
                 return
             tick += 1
             if tick % 2 == 1:
-                self._ping_number += 1
-                self._ping_sent_ms = self._clock.monotonic_ms()
-                self.send_control(Ping(self._ping_number))
+                self._ping(is_heartbeat=True)
+
+    def _ping(self, is_heartbeat: bool) -> None:
+        self.send_control(Ping(self._pings.add(self.session.bytes_out, self._clock.monotonic_ms(), is_heartbeat)))
 
     def on_pong(self, pong: Pong) -> None:
-        """Record the round trip time of the latest ping."""
-        if pong.number == self._ping_number:
-            self.rtt_ms = max(0, self._clock.monotonic_ms() - self._ping_sent_ms)
+        """Record the answer to a ping."""
+        self._pings.on_pong(pong.number, self._clock.monotonic_ms())
+
+    @property
+    def is_congested(self) -> bool:
+        """Whether much data waits on the way to the peer, so that it may ask for something that is coming already."""
+        return self._pings.is_congested(self.session.bytes_out, self._clock.monotonic_ms())
 
     def info(self, score: int) -> PeerInfo:
         """Information for operators."""
@@ -252,7 +260,7 @@ class Peer:
             outbound=session.outbound,
             static=self.static,
             connected_ms=self._clock.monotonic_ms() - self.connected_at_ms,
-            rtt_ms=self.rtt_ms,
+            rtt_ms=self._pings.rtt_ms,
             score=score,
             bytes_in=session.bytes_in,
             bytes_out=session.bytes_out,

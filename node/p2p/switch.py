@@ -158,6 +158,11 @@ class Switch:
         peer = self._peer_set.live.get(node_id)
         return peer is not None and other in peer.neighbours
 
+    def is_congested(self, node_id: NodeId) -> bool:
+        """Whether much data waits on the way to a peer. Sending something again would then only lengthen the wait."""
+        peer = self._peer_set.live.get(node_id)
+        return peer is not None and peer.is_congested
+
     def send(self, node_id: NodeId, topic: str, payload: bytes) -> bool:
         """Send a message to the topic's handler at one peer, which does not forward it. False if not connected."""
         return self.gossip.send(node_id, topic, payload)

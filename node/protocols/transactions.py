@@ -2,7 +2,7 @@
 
     from a client  ──25 ms──▶ sent in batches to all peers, at most every 100 ms unless a block is about to be built
     from a peer    ──25 ms──▶ hash announced to peers that the sender does not reach
-                   ──1 s────▶ hash announced to the others, in case a message was lost
+                   ──1 s────▶ hash announced to the others, in case a message was lost, unless the link is congested
     new peer       ─────────▶ all hashes of the pool announced to it
 
 A node fetches an announced transaction that it does not have from the first peer that announced it, and then from the
@@ -259,7 +259,8 @@ class TransactionExchange:
             await asyncio.sleep((HURRIED_LATE_MS if self.block_due_ms() is None else LATE_MS) / 1000)
             if late := self._pool.known(late):
                 for node_id, peer in self._peers.items():
-                    self._announce(node_id, peer, late)
+                    if not self._switch.is_congested(node_id):
+                        self._announce(node_id, peer, late)
             self._missing.overdue(self._runtime.clock.monotonic_ms())
             for node_id in self._missing.waiting():
                 self._ask(node_id)

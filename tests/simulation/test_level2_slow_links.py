@@ -1,0 +1,64 @@
+"""Whole nodes under virtual time, on links of 100 kB/s: nodes do not send again what is still on the way."""
+
+from evmesh.network.faults.link_policy import LinkCondition
+from evmesh.network.load.workloads import FEES
+from evmesh.network.simulator.blueprint import make_blueprint
+from evmesh.network.simulator.simulation import Simulation
+from evmesh.network.wallet import build
+
+RATE = 100_000
+
+
+def send(simulation, blueprint, count, seconds, nodes):
+    """Transactions of 1,100 bytes at a steady rate. Returns them."""
+    accounts, sent = blueprint.accounts, []
+    for step in range(1, 10 * seconds + 1):
+        while len(sent) < count * step // (10 * seconds):
+            nonce, sender = divmod(len(sent), len(accounts))
+            tx = build(accounts[sender], blueprint.genesis.chain_id, nonce, FEES, 100_000, bytes(20), 1, b"\1" * 1000)
+            simulation.submit(simulation.names[sender % nodes], tx)
+            sent.append(tx)
+        simulation.run_for(100)
+    return sent
+
+
+def test_a_burst_is_in_all_chains_soon_after_the_links_have_carried_it():
+    blueprint = make_blueprint(2, log_level="error")
+    with Simulation(2, blueprint=blueprint, links=LinkCondition(delay_ms=5, bandwidth_bytes_per_s=RATE)) as simulation:
+        simulation.start()
+        assert simulation.run_until_height(2)
+        sent = send(simulation, blueprint, 1500, 2, nodes=4)  # 5 s on the busiest links
+        simulation.run_for(12_000)
+        for node in simulation.nodes.values():
+            assert sum(node.chain.transaction_location(tx.hash) is not None for tx in sent) == len(sent)
+
+
+def test_a_node_catches_up_about_as_fast_as_its_links_allow():
+    blueprint = make_blueprint(1, log_level="error")
+    with Simulation(1, blueprint=blueprint, links=LinkCondition(delay_ms=5)) as simulation:
+        simulation.start()
+        assert simulation.run_until_height(1)
+        simulation.crash("n3")
+        send(simulation, blueprint, 500, 30, nodes=3)  # 5.5 s on one link
+        for other in simulation.names[:3]:
+            simulation.world.policy.change(other, "n3", bandwidth_bytes_per_s=RATE)
+        simulation.restart("n3")
+        simulation.run_for(15_000)
+        assert simulation.height("n3") >= simulation.height("n0") - 1
+
+
+def test_no_hashes_are_announced_late_over_a_congested_link():
+    blueprint = make_blueprint(3, block_time_ms=60_000, log_level="error")
+    with Simulation(3, blueprint=blueprint, links=LinkCondition(delay_ms=5, bandwidth_bytes_per_s=RATE)) as simulation:
+        simulation.start()
+        simulation.run_for(2000)
+        sender, peer = simulation.nodes["n0"].switch, simulation.nodes["n1"].switch.node_id
+
+        def bytes_sent():
+            return next(one.bytes_out for one in sender.peers() if one.node_id == peer)
+
+        before = bytes_sent()
+        sent = send(simulation, blueprint, 400, 1, nodes=1)
+        simulation.run_for(6000)
+        assert len(simulation.nodes["n1"].pool) == len(sent)
+        assert bytes_sent() - before < sum(len(tx.encode()) + 32 for tx in sent)
