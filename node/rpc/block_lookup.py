@@ -178,7 +178,8 @@ class BlockLookup:
         return self._receipt_later(header, index)
 
     async def _receipt_later(self, header: Header, index: int) -> Json | None:
-        async with self._reading:  # of many requests for the same block, only the first needs the worker
+        # of many requests for the same block, only the first needs the worker
+        async with self._lane.holding(self._reading):
             if self._chain.store.is_cached(header.hash):
                 return self._receipt(header, index)
             return await self._lane.run(self._receipt, header, index)

@@ -90,7 +90,8 @@ class FeeOracle:
         """The suggested tip in wei per gas. Raises RpcError if large blocks must be read and the worker is busy."""
         sampled = self._samples.get(self._chain.head.hash)
         if sampled is None:
-            async with self._sampling:  # of many requests after a new block, only the first needs the worker
+            # of many requests after a new block, only the first needs the worker
+            async with self._lane.holding(self._sampling):
                 sampled = await self._sampled(self._chain.head)
         tips = sorted([tip for lowest in sampled for tip in lowest])
         return min(tips[(len(tips) - 1) * SUGGESTED_PERCENTILE // 100], TIP_MAX) if tips else DEFAULT_TIP

@@ -117,6 +117,13 @@ class Filter:
     pending: bool = False
     full: bool = False
 
+    def advance(self, position: int, count: int) -> bool:
+        """Pass the events that a poll has read from ``position`` on. False if another poll has got them meanwhile."""
+        if self.position != position:
+            return False
+        self.position += count
+        return True
+
 
 class Filters:
     """All filters of the node by id."""
@@ -227,13 +234,7 @@ class Filters:
         """The filter's results since the last poll. Raises RpcError "filter not found"."""
         found = self._find(key)
         if found.pending:
-            entered = self._unread(self._transactions, key, found)
-            found.position += len(entered)
-            if not found.full:
-                return [to_data(item.hash) for item in entered]
-            if len(entered) <= INLINE_TRANSACTIONS_MAX:
-                return self._full_transactions(entered)
-            return await self._lane.run(self._full_transactions, entered)
+            return await self._new_transactions(key, found)
         if found.criteria is not None:
             return await self._new_logs(key, found, found.criteria)
         blocks = self._unread(self._blocks, key, found)
@@ -248,6 +249,17 @@ class Filters:
             raise refused("filter not found")
         return events
 
+    async def _new_transactions(self, key: str, found: Filter) -> list[Any]:
+        """The transactions since the last poll. As with logs, a failed poll loses nothing."""
+        position, entered = found.position, self._unread(self._transactions, key, found)
+        if not found.full:
+            answer: list[Any] = [to_data(item.hash) for item in entered]
+        elif len(entered) <= INLINE_TRANSACTIONS_MAX:
+            answer = self._full_transactions(entered)
+        else:
+            answer = await self._lane.run(self._full_transactions, entered)
+        return answer if found.advance(position, len(entered)) else []
+
     @staticmethod
     def _full_transactions(entered: list[PendingEvent]) -> list[Any]:
         transactions = (item.transaction() for item in entered)
@@ -261,10 +273,7 @@ class Filters:
             answer, searched = self._logs(blocks, criteria, enough)
         else:
             answer, searched = await self._lane.run(self._logs, blocks, criteria, enough)
-        if found.position != position:
-            return []  # another poll has got these logs meanwhile
-        found.position += searched
-        return answer
+        return answer if found.advance(position, searched) else []
 
     def _logs(self, blocks: list[BlockEvent], criteria: LogCriteria, enough: Deadline) -> tuple[list[Any], int]:
         """Matching logs of new blocks, and those of reverted blocks again, with ``removed`` set.

@@ -94,10 +94,9 @@ class PendingBlocks:
 
         Waiting requests share the next build. The one in progress may lack the transactions that their clients sent.
         """
-        wanted, deadline = self._begun + 1, self._lane.deadline()
-        async with self._building:
+        wanted = self._begun + 1
+        async with self._lane.holding(self._building):
             if self._finished < wanted and self._is_outdated():
-                deadline.check()
                 self._begun += 1
                 await self._build_in_worker()
                 self._finished = self._begun

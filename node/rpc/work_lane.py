@@ -8,7 +8,8 @@ limit bounds it). The lane counts it until then, so that calls cannot pile up.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
 from typing import Any, ParamSpec, TypeVar
 
 from evmesh.node.rpc.errors import LIMIT_EXCEEDED, RpcError, refused
@@ -48,6 +49,14 @@ class Deadline:
         return refused(f"execution aborted (timeout = {self._time_ms / 1000:g}s)")
 
 
+async def _acquire(lock: asyncio.Lock, deadline: Deadline) -> None:
+    try:
+        async with asyncio.timeout(deadline.left_ms / 1000):
+            await lock.acquire()
+    except TimeoutError:
+        raise deadline.error() from None
+
+
 class WorkLane:
     """Runs functions in worker threads, with a time limit for each call."""
 
@@ -64,6 +73,15 @@ class WorkLane:
         """The time limit of a call that starts now."""
         return Deadline(self._clock, self._time_ms)
 
+    @asynccontextmanager
+    async def holding(self, lock: asyncio.Lock) -> AsyncIterator[None]:
+        """Hold the lock of requests that share one call. Raises RpcError if the wait exceeds the time limit."""
+        await _acquire(lock, self.deadline())
+        try:
+            yield
+        finally:
+            lock.release()
+
     async def run(self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Run a function and return its result. Raises RpcError if the queue is full or the time limit exceeded."""
         if self._queued >= self._queued_max:
@@ -71,10 +89,7 @@ class WorkLane:
         deadline = self.deadline()
         self._queued += 1
         try:
-            async with asyncio.timeout(deadline.left_ms / 1000):
-                await self._free.acquire()
-        except TimeoutError:
-            raise deadline.error() from None
+            await _acquire(self._free, deadline)
         finally:
             self._queued -= 1
         task = asyncio.create_task(self._work(function, args, kwargs), name="rpc/work")

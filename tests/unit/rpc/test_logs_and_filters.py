@@ -256,3 +256,14 @@ async def test_closing_stops_listening(devnet: Any) -> None:
     devnet.api.close()
     assert len(devnet.pool.on_added) == listeners - 1
     devnet.api.close()
+
+
+async def test_a_failed_poll_of_pending_transactions_loses_none(devnet: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(filters, "INLINE_TRANSACTIONS_MAX", 1)
+    key = await devnet.ask("eth_newPendingTransactionFilter", True)
+    sent = [await devnet.send(devnet.signed()) for _ in range(2)]
+    with monkeypatch.context() as busy:
+        busy.setattr(devnet.api.lane, "_queued_max", 0)
+        assert "too many calls" in (await devnet.error("eth_getFilterChanges", key))["message"]
+    polls = await asyncio.gather(*(devnet.ask("eth_getFilterChanges", key) for _ in range(2)))
+    assert [[tx["hash"] for tx in poll] for poll in polls] == [sent, []]

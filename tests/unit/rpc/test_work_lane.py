@@ -137,3 +137,19 @@ async def test_many_requests_for_the_tip_after_a_large_block_take_one_place(rpc:
     await devnet.send(devnet.signed(to=rpc.LOOPER, gas_limit=3_000_000, max_priority_fee_per_gas=7))
     await devnet.mine()
     assert await asyncio.gather(*(devnet.ask("eth_maxPriorityFeePerGas") for _ in range(10))) == ["0x7"] * 10
+
+
+@pytest.mark.parametrize("name", ["eth_getTransactionReceipt", "eth_gasPrice", "eth_getBlockTransactionCountByNumber"])
+async def test_requests_that_share_work_do_not_time_out_one_by_one(rpc: Any, monkeypatch: Any, name: str) -> None:
+    devnet = rpc.make_devnet(replace(RpcLimits(), call_time_ms=int(patient(100))))
+    sent = await devnet.send(devnet.signed(to=rpc.LOOPER, gas_limit=3_000_000))
+    devnet.chain.store.forget(await devnet.mine())
+    await devnet.send(devnet.signed())
+    arguments = {"eth_getTransactionReceipt": [sent], "eth_gasPrice": []}.get(name, ["pending"])
+    lane, tries = devnet.api.lane, []
+    run = lane.run
+    monkeypatch.setattr(lane, "run", lambda *given: tries.append(1) or run(*given))
+    async with lane._free:  # as during a long call
+        errors = await asyncio.gather(*(devnet.error(name, *arguments) for _ in range(10)))
+    assert all("timeout" in error["message"] for error in errors)
+    assert len(tries) < 10
