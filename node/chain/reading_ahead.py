@@ -80,8 +80,8 @@ class ReadingAhead:
 
         The sender's other candidates are rehearsed with it. Else each of them could cost another block.
         """
-        senders = [candidate for candidate in candidates if candidate.sender == tx.sender]
-        return self._fetch_soon(_Job(senders, tx.hash), missing)
+        same_sender = [candidate for candidate in candidates if candidate.sender == tx.sender]
+        return self._fetch_soon(_Job(same_sender, tx.hash), missing)
 
     def _add(self, job: _Job) -> None:
         self._jobs.append(job)
