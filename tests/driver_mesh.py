@@ -76,6 +76,12 @@ class MeshSwitch:
     def is_congested(self, node_id: NodeId) -> bool:
         return False
 
+    def position(self, node_id: NodeId) -> int:
+        return 0
+
+    def is_on_the_way(self, node_id: NodeId, position: int) -> bool:
+        return False
+
     def peer_ids(self) -> list[NodeId]:
         return self.mesh.peers_of(self.node_id)
 

@@ -27,6 +27,13 @@ class Sender:
         self._codec = codec
         self._chain = chain
         self._switch = switch
+        self._last_decided: dict[NodeId, tuple[int, int]] = {}
+        """For each peer: the number of the last canonical block that was sent, and the link's position after it."""
+        if switch is not None:
+            switch.on_peer_down(self._forget)
+
+    def _forget(self, peer: NodeId) -> None:
+        self._last_decided.pop(peer, None)
 
     def publish(self, message: ConsensusMessage) -> None:
         """Gossip a message: peers forward it to all nodes."""
@@ -43,11 +50,21 @@ class Sender:
                 self._send(node_id, message, payload)
 
     def send_decided(self, effect: SendDecided) -> None:
-        """Send canonical blocks. If not all fit, send the oldest, which the peer can add to its chain at once."""
-        blocks = map(self._chain.block_to_send, range(effect.first, effect.last + 1))
-        for message, payload in self._with_seals(blocks):
-            if not self._send(NodeId(effect.peer), message, payload):
+        """Send canonical blocks. If not all fit, send the oldest, which the peer can add to its chain at once.
+
+        A peer asks again and again while a long answer is on the way. It then only gets the blocks after that answer.
+        """
+        if self._switch is None:
+            return
+        peer, first = NodeId(effect.peer), effect.first
+        last_sent, position = self._last_decided.get(peer, (0, 0))
+        if first <= last_sent and self._switch.is_on_the_way(peer, position):
+            first = last_sent + 1
+        blocks = map(self._chain.block_to_send, range(first, effect.last + 1))
+        for number, (message, payload) in enumerate(self._with_seals(blocks), first):
+            if not self._send(peer, message, payload):
                 return
+            self._last_decided[peer] = number, self._switch.position(peer)
 
     def send_stored(self, effect: SendStored) -> None:
         """Send blocks of any branch. If not all fit, send the newest; the peer then asks for the missing parent."""

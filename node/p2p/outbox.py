@@ -85,6 +85,11 @@ class Outbox:
         """The number of waiting messages."""
         return len(self._control.items) + sum(len(lane.items) for lane in self._lanes.values())
 
+    @property
+    def size(self) -> int:
+        """The bytes of the waiting messages."""
+        return self._control.size + sum(lane.size for lane in self._turn)
+
     def take(self) -> list[bytes]:
         """The messages for the next frame: up to BATCH_BYTES in total, or a single larger one. Can be empty."""
         taken: list[bytes] = []

@@ -249,6 +249,15 @@ class Peer:
         """Whether much data waits on the way to the peer, so that it may ask for something that is coming already."""
         return self._pings.is_congested(self.session.bytes_out, self._clock.monotonic_ms())
 
+    @property
+    def position(self) -> int:
+        """The bytes that this node has sent in this session, with those that wait in the outbox."""
+        return self.session.bytes_out + self.outbox.size
+
+    def is_on_the_way(self, position: int) -> bool:
+        """Whether much of the data up to an earlier ``position`` has not arrived yet."""
+        return self._pings.is_much_unread(min(position, self.position))  # the outbox may have dropped some of it
+
     def info(self, score: int) -> PeerInfo:
         """Information for operators."""
         session = self.session

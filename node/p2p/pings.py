@@ -61,8 +61,12 @@ class Pings:
                 if ping.is_heartbeat:
                     self._usual.append(self.rtt_ms)
 
+    def is_much_unread(self, sent_bytes: int) -> bool:
+        """Whether much of the session's first ``sent_bytes`` has not been confirmed by a pong."""
+        return sent_bytes - self._read_bytes >= PING_AFTER_BYTES
+
     def is_congested(self, sent_bytes: int, now_ms: int) -> bool:
         """Whether much data is unread, and a pong is late."""
-        if not self._open or sent_bytes - self._read_bytes < PING_AFTER_BYTES:
+        if not self._open or not self.is_much_unread(sent_bytes):
             return False
         return now_ms - self._open[0].sent_ms > min(self._usual, default=0) + LATE_MS

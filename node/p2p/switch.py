@@ -163,6 +163,16 @@ class Switch:
         peer = self._peer_set.live.get(node_id)
         return peer is not None and peer.is_congested
 
+    def position(self, node_id: NodeId) -> int:
+        """Marks the end of all that has been sent to a peer so far, for ``is_on_the_way``. Valid in this session."""
+        peer = self._peer_set.live.get(node_id)
+        return peer.position if peer else 0
+
+    def is_on_the_way(self, node_id: NodeId, position: int) -> bool:
+        """Whether much of the data up to ``position`` has not arrived at the peer yet."""
+        peer = self._peer_set.live.get(node_id)
+        return peer is not None and peer.is_on_the_way(position)
+
     def send(self, node_id: NodeId, topic: str, payload: bytes) -> bool:
         """Send a message to the topic's handler at one peer, which does not forward it. False if not connected."""
         return self.gossip.send(node_id, topic, payload)

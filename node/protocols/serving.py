@@ -17,8 +17,11 @@ from evmesh.node.primitives import rlp
 
 DECIDED: Final = "decided/1"
 BLOCKS_MAX: Final = 64
-ANSWER_BYTES_MAX: Final = 2 * 1024 * 1024
-"""A block that would make the answer longer is left out, unless it is the first."""
+ANSWER_BYTES_MAX: Final = 256 * 1024
+"""A block that would make the answer longer is left out, unless it is the first.
+
+An answer is one frame. On a slow link it must arrive before the peer takes the connection for silent.
+"""
 REQUEST_BYTES_MAX: Final = 32
 
 

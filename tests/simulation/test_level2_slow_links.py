@@ -1,10 +1,13 @@
 """Whole nodes under virtual time, on links of 100 kB/s: nodes do not send again what is still on the way."""
 
+import pytest
+
 from evmesh.network.faults.link_policy import LinkCondition
 from evmesh.network.load.workloads import FEES
 from evmesh.network.simulator.blueprint import make_blueprint
 from evmesh.network.simulator.simulation import Simulation
 from evmesh.network.wallet import build
+from evmesh.node.consensus.engine import SendDecided
 
 RATE = 100_000
 
@@ -33,18 +36,37 @@ def test_a_burst_is_in_all_chains_soon_after_the_links_have_carried_it():
             assert sum(node.chain.transaction_location(tx.hash) is not None for tx in sent) == len(sent)
 
 
-def test_a_node_catches_up_about_as_fast_as_its_links_allow():
+@pytest.mark.parametrize(("count", "within_ms"), [(500, 9000), (1500, 21_000)])  # 5.5 and 16.5 s on one link
+def test_a_node_catches_up_about_as_fast_as_its_links_allow_and_keeps_its_connections(count, within_ms):
     blueprint = make_blueprint(1, log_level="error")
     with Simulation(1, blueprint=blueprint, links=LinkCondition(delay_ms=5)) as simulation:
         simulation.start()
         assert simulation.run_until_height(1)
         simulation.crash("n3")
-        send(simulation, blueprint, 500, 30, nodes=3)  # 5.5 s on one link
+        send(simulation, blueprint, count, 30, nodes=3)
         for other in simulation.names[:3]:
             simulation.world.policy.change(other, "n3", bandwidth_bytes_per_s=RATE)
         simulation.restart("n3")
-        simulation.run_for(15_000)
+        simulation.run_for(within_ms)
         assert simulation.height("n3") >= simulation.height("n0") - 1
+        assert [peer.connected_ms > within_ms - 2000 for peer in simulation.nodes["n3"].switch.peers()] == [True] * 3
+
+
+def test_a_peer_that_asks_again_gets_only_the_blocks_that_are_not_on_the_way(monkeypatch):
+    blueprint = make_blueprint(1, log_level="error")
+    with Simulation(1, blueprint=blueprint, links=LinkCondition(delay_ms=5)) as simulation:
+        simulation.start()
+        send(simulation, blueprint, 100, 2, nodes=1)
+        assert simulation.run_until_height(6)
+        sender, peer, sent = simulation.nodes["n0"].driver.sender, simulation.nodes["n1"].switch.node_id, []
+        monkeypatch.setattr(sender, "shorten", lambda message, payload, peer: sent.append(message.block.number) or ())
+        for last in (4, 4, 5):
+            sender.send_decided(SendDecided(peer, 1, last))
+        assert sent == [1, 2, 3, 4, 5]
+        simulation.run_for(100)
+        sent.clear()
+        sender.send_decided(SendDecided(peer, 1, 2))
+        assert sent == [1, 2], "the blocks have arrived, so the peer may have dropped them"
 
 
 def test_no_hashes_are_announced_late_over_a_congested_link():
