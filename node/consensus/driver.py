@@ -16,6 +16,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import suppress
 from functools import partial
+from itertools import accumulate
 from typing import Final, Protocol
 
 from evmesh.node.chain.payloads import UnknownParent
@@ -411,6 +412,9 @@ class ConsensusDriver:
         attributes = self._proposer.attributes(effect)
         deadline_ms = self._runtime.clock.monotonic_ms() + effect.budget_ms
         candidates = list(self._candidates(parent, effect.timestamp))
+        if effect.bytes_max is not None:
+            sizes = accumulate(len(tx.encode()) for tx in candidates)
+            del candidates[max(1, sum(size <= effect.bytes_max for size in sizes)) :]
         try:
             built = await self._chain.build_payload(effect.parent_hash, attributes, candidates, deadline_ms)
             validators = self._set_after(built.block.header)

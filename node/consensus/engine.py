@@ -296,6 +296,8 @@ class BuildPayload:
     """State changes before the transactions. They follow from the consensus body that the beacon root commits to."""
     slot_number: int | None = None
     """For the header (EIP-7843); None under an engine without slots: the parent's and one."""
+    bytes_max: int | None = None
+    """Size limit for the transactions together, except for a single larger one."""
 
 
 @frozen

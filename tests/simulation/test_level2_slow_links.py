@@ -84,3 +84,19 @@ def test_no_hashes_are_announced_late_over_a_congested_link():
         simulation.run_for(6000)
         assert len(simulation.nodes["n1"].pool) == len(sent)
         assert bytes_sent() - before < sum(len(tx.encode()) + 32 for tx in sent)
+
+
+def test_a_block_that_the_links_cannot_carry_does_not_stop_the_chain():
+    blueprint = make_blueprint(1, log_level="error")
+    with Simulation(1, blueprint=blueprint, links=LinkCondition(delay_ms=5, bandwidth_bytes_per_s=RATE)) as simulation:
+        simulation.start()
+        assert simulation.run_until_height(1)
+        sender, chain_id = blueprint.accounts[0], blueprint.genesis.chain_id
+        sent = [build(sender, chain_id, nonce, FEES, 1_100_000, bytes(20), 1, bytes(100_000)) for nonce in range(10)]
+        for name, node in simulation.nodes.items():
+            node.driver.sender.shorten = lambda message, payload, peer: ()  # as if the peers lacked the transactions
+            for tx in sent:
+                simulation.submit(name, tx)
+        simulation.run_for(180_000)
+        for node in simulation.nodes.values():
+            assert node.chain.transaction_location(sent[-1].hash) is not None

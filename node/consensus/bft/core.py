@@ -445,6 +445,7 @@ class BftEngine:
             self._executing_ms[effect.block.hash] = self._at.monotonic_ms
         elif type(effect) is BuildPayload:
             self._building_ms = self._at.monotonic_ms
+            effect = replace(effect, bytes_max=self.settings.block_bytes_max(self.machine.round))
         elif type(effect) is RecordEvidence and isinstance(effect.evidence, Evidence):
             if self.evidence.add(effect.evidence):
                 self._out.append(effect)

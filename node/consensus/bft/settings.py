@@ -11,6 +11,9 @@ BUILD_MS_MAX: Final = 333
 """The longest time that a proposer executes transactions."""
 SLOW_SHARE_MAX: Final = 4
 """Slow execution lengthens the propose timer by at most this many times its base."""
+RETRY_BYTES_MAX: Final = 512 * 1024
+RETRY_BYTES_MIN: Final = 32 * 1024
+"""The size limit for a new block's transactions in round 1, and the lowest one in later rounds."""
 
 
 @frozen
@@ -62,3 +65,12 @@ class BftSettings:
     """Time between two STATUS broadcasts, randomly varied by an eighth."""
     boot_wait_ms: int = 200
     """After a restart: time to receive the status of peers before voting."""
+
+    def block_bytes_max(self, round_number: int) -> int | None:
+        """The size limit for a new block's transactions: a round may have failed because the links are too slow.
+
+        Blocks on demand have none, because a user who mines a block expects all waiting transactions in it.
+        """
+        if round_number == 0 or self.on_demand:
+            return None
+        return max(RETRY_BYTES_MIN, RETRY_BYTES_MAX >> (round_number - 1))

@@ -6,7 +6,7 @@ import pytest
 from evmesh.node.consensus.bft.core import ROUNDS_AHEAD_MAX
 from evmesh.node.consensus.bft.early import EARLY_PER_PEER_MAX, EARLY_PROPOSALS_PER_PEER_MAX
 from evmesh.node.consensus.bft.messages import NONE, Decided, Evidence, Kind, Polka, Proposal, Statement, Status, decode
-from evmesh.node.consensus.bft.settings import Timeouts
+from evmesh.node.consensus.bft.settings import BftSettings, Timeouts
 from evmesh.node.consensus.engine import LogRecord, PeerDown, PeerUp, Publish, SendDecided, TimerFired, TimerKey
 from evmesh.node.consensus.journal import Journal
 from evmesh.node.storage import schema
@@ -41,6 +41,14 @@ def test_the_next_height_starts_one_interval_after_this_one():
     block = bench.block(b"c")
     bench.hear(bench.proposal(0, block), *bench.prevotes(0, block, (1, 2)), *bench.precommits(0, block, (1, 2)))
     assert bench.timers[TimerKey("start", 3)] == 0
+
+
+@pytest.mark.parametrize(
+    ("on_demand", "round_number", "kib"),
+    [(False, 0, None), (False, 1, 512), (False, 2, 256), (False, 40, 32), (True, 2, None)],
+)
+def test_blocks_get_smaller_with_each_failed_round_except_on_demand(on_demand, round_number, kib):
+    assert BftSettings(on_demand=on_demand).block_bytes_max(round_number) == (kib and kib * 1024)
 
 
 def test_a_proposal_starts_the_height_early():
