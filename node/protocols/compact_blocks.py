@@ -40,8 +40,10 @@ COMPACT: Final = "consensus/compact"
 MISSING: Final = "consensus/missing"
 """Request for the transactions at some positions of a block."""
 TRANSACTIONS_MIN: Final = 16
+BYTES_MIN: Final = 32 * 1024
+"""A block with fewer transactions is sent whole, unless they have so many bytes."""
 TRANSACTIONS_MAX: Final = 2**16
-"""Blocks with fewer or more transactions are sent whole."""
+"""A block with more is sent whole."""
 ID_BYTES: Final = 8
 """The start of the transaction's hash. If two transactions share it, a node may need the whole proposal."""
 POSITION_BYTES: Final = 4
@@ -116,7 +118,7 @@ class CompactBlocks:
         if block.number < self._chain.head.number:
             return ()  # who lacks an older block probably lacks its transactions, too
         transactions = block.transactions
-        if not TRANSACTIONS_MIN <= len(transactions) <= TRANSACTIONS_MAX:
+        if not self._are_worth_naming(transactions):
             return ()
         peers = [peer.node_id for peer in self._switch.peers() if peer.hello.get(COMPACT) == 1]
         if only_to is not None:
@@ -134,6 +136,12 @@ class CompactBlocks:
         for peer in peers:
             self._switch.send(peer, COMPACT, compact)
         return peers
+
+    def _are_worth_naming(self, transactions: Sequence[Transaction]) -> bool:
+        if len(transactions) >= TRANSACTIONS_MIN:
+            return len(transactions) <= TRANSACTIONS_MAX
+        # the one transaction of a development chain's decision is in no pool
+        return sum(len(tx.encode()) for tx in transactions if tx.hash in self._pool) >= BYTES_MIN
 
     async def _serve(self, peer: NodeId, payload: bytes) -> bytes:
         sent = self._sent.get(MessageId(payload[:MESSAGE_ID_BYTES]))

@@ -27,8 +27,8 @@ COUNT = 2 * TRANSACTIONS_MIN
 class Network(Simulation):
     """Four nodes. Notes which proposals travel whole, and which transactions are asked for."""
 
-    def __init__(self, engine: str, old: str = "") -> None:
-        super().__init__(3, blueprint=make_blueprint(3, engine=engine))
+    def __init__(self, engine: str, old: str = "", dev: bool = False) -> None:
+        super().__init__(3, blueprint=make_blueprint(3, engine=engine, dev=dev))
         self.old = old
         self.whole: list[str] = []
         """The receivers."""
@@ -37,7 +37,10 @@ class Network(Simulation):
         self.on_compact: Callable[[str, Any], Any] = lambda name, compact: compact
         """Changes what a node gets."""
         self.start()
-        assert self.run_until_height(2)
+        if dev:
+            self.run_for(2000)
+        else:
+            assert self.run_until_height(2)
         for name, node in self.nodes.items():
             self._watch(name, node)
 
@@ -74,14 +77,15 @@ class Network(Simulation):
         node.switch.requests._servers[MISSING] = served
         compact._complete = lambda given: complete(self.on_compact(name, given))  # type: ignore[method-assign]
 
-    def load(self) -> None:
+    def load(self, count: int = COUNT, data: bytes = b"") -> None:
         """Fill the next block with transfers that all pools have."""
         accounts, chain_id = self.blueprint.accounts, self.blueprint.genesis.chain_id
         assert self.run_until_height(self.height("n0") + 1)
-        for nonce in range(COUNT):
-            tx = build(accounts[0], chain_id, nonce, Fees(10**12, 10**9), 21_000, accounts[1].address, 1)
+        for nonce in range(count):
+            gas = 21_000 + 10 * len(data)
+            tx = build(accounts[0], chain_id, nonce, Fees(10**12, 10**9), gas, accounts[1].address, 1, data)
             self.submit("n0", tx)
-        assert self.world.run_until(lambda: all(len(node.pool) == COUNT for node in self.nodes.values()), 600)
+        assert self.world.run_until(lambda: all(len(node.pool) == count for node in self.nodes.values()), 600)
 
     def all_have_it(self, within_ms: int = 1500) -> bool:
         """Whether all nodes get the block."""
@@ -99,6 +103,22 @@ def test_a_block_is_put_together_from_the_pool(engine: str) -> None:
         assert network.all_have_it()
         assert (network.whole, network.asked) == ([], [])
         network.check_same_chains()
+
+
+def test_a_few_large_transactions_are_named_too(engine: str) -> None:
+    with Network(engine) as network:
+        network.load(2, bytes(20_000))
+        assert network.all_have_it()
+        assert (network.whole, network.asked) == ([], [])
+
+
+def test_a_large_decision_of_a_development_chain_is_sent_whole() -> None:
+    """Its only transaction is in no pool, so every peer would have to ask for it."""
+    with Network("bft", dev=True) as network:
+        account, chain_id = network.blueprint.accounts[0], network.blueprint.genesis.chain_id
+        network.submit("n0", build(account, chain_id, 0, Fees(10**12, 10**9), 500_000, bytes(20), 1, bytes(40_000)))
+        network.run_for(2000)
+        assert (len(network.whole), network.asked) == (3, [])
 
 
 def test_missing_transactions_are_fetched_in_one_request(engine: str) -> None:
