@@ -67,6 +67,9 @@ def test_a_peer_that_asks_again_gets_only_the_blocks_that_are_not_on_the_way(mon
         sent.clear()
         sender.send_decided(SendDecided(peer, 1, 2))
         assert sent == [1, 2], "the blocks have arrived, so the peer may have dropped them"
+        simulation.crash("n1")
+        simulation.run_for(100)
+        assert peer not in sender._last_decided
 
 
 def test_no_hashes_are_announced_late_over_a_congested_link():

@@ -9,6 +9,7 @@ import pytest
 
 from evmesh.network.faults.link_policy import LinkCondition, Loss
 from evmesh.node.p2p.identity import DialAddress
+from evmesh.node.p2p.outbox import LANE_MESSAGES_MAX
 from evmesh.node.p2p.peer import LinkTiming
 
 
@@ -102,6 +103,19 @@ def test_a_black_hole_is_noticed_by_its_silence_and_healing_reconnects(world: An
     world.wait(30_000)
     world.policy.heal()
     world.until(lambda: a.peer_names == ["b"] and b.peer_names == ["a"], 6500)
+
+
+def test_data_is_on_the_way_until_it_has_arrived_or_the_outbox_has_dropped_it(world: Any) -> None:
+    a, b = world.add("a"), world.add("b", "a")
+    world.full_mesh("a", "b")
+    peer = b.switch.node_id
+    a.switch.send(peer, "t", bytes(1_000_000))
+    position = a.switch.position(peer)
+    assert a.switch.is_on_the_way(peer, position)
+    for _ in range(LANE_MESSAGES_MAX):  # these displace it
+        a.switch.send(peer, "t", b"small")
+    world.wait(2500)
+    assert not a.switch.is_on_the_way(peer, position)
 
 
 def test_a_one_way_cut_ends_the_session_on_both_sides(world: Any) -> None:
