@@ -414,7 +414,7 @@ class ConsensusDriver:
         candidates = list(self._candidates(parent, effect.timestamp))
         if effect.bytes_max is not None:
             sizes = accumulate(len(tx.encode()) for tx in candidates)
-            del candidates[max(1, sum(size <= effect.bytes_max for size in sizes)) :]
+            candidates = [tx for tx, size in zip(candidates, sizes, strict=True) if size <= effect.bytes_max]
         try:
             built = await self._chain.build_payload(effect.parent_hash, attributes, candidates, deadline_ms)
             validators = self._set_after(built.block.header)

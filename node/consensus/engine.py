@@ -297,7 +297,7 @@ class BuildPayload:
     slot_number: int | None = None
     """For the header (EIP-7843); None under an engine without slots: the parent's and one."""
     bytes_max: int | None = None
-    """Size limit for the transactions together, except for a single larger one."""
+    """Size limit for the transactions together."""
 
 
 @frozen
