@@ -1,5 +1,7 @@
 """Whole nodes under virtual time, on links of 100 kB/s: nodes do not send again what is still on the way."""
 
+from itertools import permutations
+
 import pytest
 
 from evmesh.network.faults.link_policy import LinkCondition
@@ -103,3 +105,16 @@ def test_a_block_that_the_links_cannot_carry_does_not_stop_the_chain():
         simulation.run_for(180_000)
         for node in simulation.nodes.values():
             assert node.chain.transaction_location(sent[-1].hash) is not None
+
+
+def test_a_large_transaction_gets_into_a_block_although_each_height_takes_many_rounds():
+    blueprint = make_blueprint(1, log_level="error")
+    with Simulation(1, blueprint=blueprint, links=LinkCondition(delay_ms=5)) as simulation:
+        simulation.start()
+        assert simulation.run_until_height(1)
+        for source, target in permutations(simulation.names, 2):
+            simulation.world.policy.change(source, target, delay_ms=2000)
+        simulation.run_for(10_000)
+        tx = build(blueprint.accounts[0], blueprint.genesis.chain_id, 0, FEES, 1_400_000, bytes(20), 1, bytes(130_000))
+        simulation.submit("n0", tx)
+        assert simulation.world.run_until(lambda: simulation.nodes["n0"].chain.transaction_location(tx.hash), 200_000)

@@ -12,8 +12,9 @@ BUILD_MS_MAX: Final = 333
 SLOW_SHARE_MAX: Final = 4
 """Slow execution lengthens the propose timer by at most this many times its base."""
 RETRY_BYTES_MAX: Final = 512 * 1024
-RETRY_BYTES_MIN: Final = 32 * 1024
-"""The size limit for a new block's transactions in round 1, and the lowest one in later rounds."""
+"""The size limit for a new block's transactions in round 1."""
+RETRY_BYTES_MIN: Final = 128 * 1024
+"""The lowest limit in later rounds. A pool's largest transaction must fit, because on long links early rounds fail."""
 
 
 @frozen

@@ -45,7 +45,7 @@ def test_the_next_height_starts_one_interval_after_this_one():
 
 @pytest.mark.parametrize(
     ("on_demand", "round_number", "kib"),
-    [(False, 0, None), (False, 1, 512), (False, 2, 256), (False, 40, 32), (True, 2, None)],
+    [(False, 0, None), (False, 1, 512), (False, 2, 256), (False, 40, 128), (True, 2, None)],
 )
 def test_blocks_get_smaller_with_each_failed_round_except_on_demand(on_demand, round_number, kib):
     assert BftSettings(on_demand=on_demand).block_bytes_max(round_number) == (kib and kib * 1024)
