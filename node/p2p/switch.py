@@ -164,7 +164,7 @@ class Switch:
         return peer is not None and peer.is_congested
 
     def position(self, node_id: NodeId) -> int:
-        """Marks the end of all that has been sent to a peer so far, for ``is_on_the_way``. Valid in this session."""
+        """The bytes that this node has sent or queued for a peer in their present session, for ``is_on_the_way``."""
         peer = self._peer_set.live.get(node_id)
         return peer.position if peer else 0
 

@@ -20,7 +20,7 @@ BLOCKS_MAX: Final = 64
 ANSWER_BYTES_MAX: Final = 256 * 1024
 """A block that would make the answer longer is left out, unless it is the first.
 
-An answer is one frame. On a slow link it must arrive before the peer takes the connection for silent.
+An answer is one frame, and the peer disconnects if a frame takes longer than ``LinkTiming.silence_ms_max``.
 """
 REQUEST_BYTES_MAX: Final = 32
 

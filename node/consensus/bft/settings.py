@@ -14,7 +14,7 @@ SLOW_SHARE_MAX: Final = 4
 RETRY_BYTES_MAX: Final = 512 * 1024
 """The size limit for a new block's transactions in round 1."""
 RETRY_BYTES_MIN: Final = 128 * 1024
-"""The lowest limit in later rounds. A pool's largest transaction must fit, because on long links early rounds fail."""
+"""The lowest limit. The largest transaction must fit, because with a long delay only late rounds succeed."""
 
 
 @frozen
