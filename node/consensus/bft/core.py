@@ -294,7 +294,7 @@ class BftEngine:
         self._enter(decided.block.header)
         now_ms = self._at.monotonic_ms
         next_ms = max(now_ms, self._start_ms + self.settings.block_time_ms)
-        if max(self._exchange.peer_heights.values(), default=0) > self.height:
+        if self._exchange.has_peer_above(self.height):
             # peers have decided this height already: wait for their block instead of proposing one
             next_ms = now_ms + self.settings.block_time_ms
         if not self.settings.on_demand:
@@ -419,7 +419,8 @@ class BftEngine:
 
     def _on_timer(self, key: TimerKey) -> None:
         if key == _STATUS_TIMER:
-            self._out += self._exchange.tell_status(None, self.machine)
+            is_resting = bool(self._past) and not self.machine.started and not self.settings.on_demand
+            self._out += self._exchange.repeat_status(self.machine, is_resting)
             self._send_inquiry(None)
             self._emit(SetTimer(_STATUS_TIMER, self._gossip_delay()))
         elif key.kind == "look":

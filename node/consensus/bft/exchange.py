@@ -38,6 +38,8 @@ class Exchange:
         self._limit = AnswerLimit(gossip_ms)
         self._quiet_until_ms = 0
         """Until then, peers may still be receiving or executing the newest proposal."""
+        self._owes_status = False
+        """A peer has reported a lower height since the last broadcast. Its sync needs to know this node's height."""
 
     def on_proposal(self, now_ms: int, execution_ms: int) -> None:
         """Note a proposal of the current height. ``execution_ms``: the time for executing a recent block."""
@@ -47,6 +49,20 @@ class Exchange:
         """Remove a peer that has disconnected."""
         self.peer_heights.pop(peer, None)
         self._limit.forget(peer)
+
+    def has_peer_above(self, height: int) -> bool:
+        """Whether a peer has reported a higher height."""
+        return max(self.peer_heights.values(), default=0) > height
+
+    def repeat_status(self, machine: RoundMachine, is_resting: bool) -> list[Effect]:
+        """Broadcast this node's status. ``is_resting``: it has decided a block, and the next one is not due yet.
+
+        Such a node lacks nothing. So it stays silent, unless a peer has reported another height.
+        """
+        if is_resting and not self._owes_status and not self.has_peer_above(machine.height):
+            return []
+        self._owes_status = False
+        return self.tell_status(None, machine)
 
     def tell_status(self, peer: bytes | None, machine: RoundMachine) -> list[Effect]:
         """Send this node's status to one peer or to all, unless the node is executing a decided block from a peer.
@@ -63,6 +79,7 @@ class Exchange:
         if peer in self.peer_heights or len(self.peer_heights) < PEERS_MAX:
             self.peer_heights[peer] = status.height
         height, now_ms = machine.height, machine.at.monotonic_ms
+        self._owes_status |= status.height < height
         too_soon = status.height in (height, height - 1) and now_ms < self._quiet_until_ms
         if too_soon or not self._limit.take(peer, now_ms):
             return []

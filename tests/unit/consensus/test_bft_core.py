@@ -71,6 +71,39 @@ def test_status_goes_out_at_boot_on_timer_and_to_a_new_peer():
     assert bench.sent[-1] == (b"x", status)
 
 
+def _repeats_status(bench: Bench) -> bool:
+    bench.sent.clear()
+    bench.handle(TimerFired(bench.moment(), TimerKey("status")))
+    return (None, bench.machine.status()) in bench.sent
+
+
+def test_a_node_sends_no_status_between_a_decision_and_the_next_height():
+    bench = Bench(start=False)
+    assert _repeats_status(bench), "a node that has just started may be behind"
+    bench.fire("start")
+    _decide(bench)
+    assert not _repeats_status(bench)
+    bench.hear(Status(2, 0, 0, NONE), peer=b"peer")
+    assert not _repeats_status(bench)
+    bench.fire("start")
+    assert _repeats_status(bench)
+
+
+@pytest.mark.parametrize(("height", "repeats"), [(1, [True, False]), (3, [True, True])])
+def test_a_waiting_node_sends_its_status_once_for_a_lower_peer_and_always_for_a_higher_one(height, repeats):
+    bench = Bench()
+    _decide(bench)
+    bench.hear(Status(height, 0, 0, NONE), peer=b"peer")
+    assert [_repeats_status(bench), _repeats_status(bench)] == repeats
+
+
+def test_with_blocks_on_demand_a_waiting_node_sends_its_status():
+    bench = Bench(settings=BftSettings(on_demand=True), start=False)
+    _decide(bench)
+    assert bench.engine.height == 2
+    assert _repeats_status(bench), "no timer would tell it of a decision that it has missed"
+
+
 def _answers(bench: Bench, status: Status, peer: bytes = b"peer") -> list[object]:
     bench.sent.clear()
     bench.effects.clear()
