@@ -223,8 +223,7 @@ class LmdbDatabase:
             self._last_page = last_page
         self._pending, self._pending_bytes = {}, 0
         self._entries_used += len(ordered)
-        # a look takes longer than a small write, unless that waits for the disk
-        if self._synced or self._entries_used >= ENTRIES_BETWEEN_LOOKS:
+        if self._entries_used >= ENTRIES_BETWEEN_LOOKS:  # a look takes longer than a small write
             self._let_go()
 
     def _let_go(self) -> None:

@@ -141,3 +141,15 @@ def test_other_maps_are_not_touched(tmp_path: Path) -> None:
 def test_elsewhere_nothing_happens(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(mapped_files, "_libc", lambda: None)
     assert mapped_files.let_go(tmp_path / "data.mdb", 0) == 0
+
+
+def test_small_writes_share_one_look(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A validator stores each vote before it sends it."""
+    looks = []
+    monkeypatch.setattr(mapped_files, "mapped_bytes", lambda: looks.append(1) or 0)
+    with LmdbDatabase(tmp_path) as database:
+        for number in range(ENTRIES_BETWEEN_LOOKS):
+            vote = Batch()
+            vote.put(number.to_bytes(4, "big"), b"1")
+            database.write(vote, durable=True)
+    assert len(looks) == 1
