@@ -146,6 +146,10 @@ class SimulatedDatabase:
         """The value, or None."""
         return self._reach().stored.get(key)
 
+    def get_part(self, key: bytes, start: int, stop: int) -> bytes | None:
+        """``value[start:stop]``, or None."""
+        return self._reach().stored.get_part(key, start, stop)
+
     def get_many(self, keys: Sequence[bytes]) -> list[bytes | None]:
         """The values in the order of ``keys``."""
         return self._reach().stored.get_many(keys)

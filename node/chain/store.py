@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
 from evmesh.node.chain.contents import Contents, PackedContents, weight
+from evmesh.node.chain.excerpts import Excerpt, encode_offsets, read_excerpt
 from evmesh.node.chain.ground import Ground, decode_ground
 from evmesh.node.chain.transaction_index import TransactionIndex
 from evmesh.node.crypto.hashes import keccak256
@@ -33,6 +34,8 @@ REMEMBERED_TRANSACTIONS_MAX: Final = CACHED_TRANSACTIONS // 2
 """Nodes cache a larger block only if somebody reads it. Decoded, two such blocks can take 25 MB."""
 UNPACKED_TRANSACTIONS_MAX: Final = 512
 """A block up to this size is decoded as a whole. That takes a few milliseconds, and later reads are quicker."""
+EXCERPTS_IN_A_ROW_MAX: Final = 32
+"""So many excerpts take as long as reading their block. A client that asks for more probably wants all of it."""
 STATE_FROM: Final = "state-from"
 BLOCKS_FROM: Final = "blocks-from"
 
@@ -67,6 +70,8 @@ class ChainStore:
         self._headers: BoundedCache[bytes, Header] = BoundedCache(CACHED_HEADERS)
         self._blocks: BoundedCache[bytes, Block] = BoundedCache(CACHED_TRANSACTIONS, _weight_of_block)
         self._contents: BoundedCache[bytes, Contents] = BoundedCache(CACHED_TRANSACTIONS, _weight_of_contents)
+        self._excerpts = b"", 0
+        """The block of the latest excerpt, and how many of it were read in a row."""
         self.named: dict[Address, None] = {}
         """Accounts whose addresses the database has by their hashes (``preimages``), so they need not be written."""
         self._steps = 0
@@ -127,6 +132,19 @@ class ChainStore:
             contents = packed if packed.weight > UNPACKED_TRANSACTIONS_MAX else packed.unpacked()
             self._contents.put(block_hash, contents)
         return contents
+
+    def excerpt(self, header: Header, index: int) -> Contents | Excerpt | None:
+        """Contents with the item at this index. None: the caller must read the whole block. Raises CorruptDatabase."""
+        block_hash = header.hash
+        cached = self._contents.get(block_hash)
+        if cached is not None:
+            return cached
+        count = self._excerpts[1] if self._excerpts[0] == block_hash else 0
+        self._excerpts = block_hash, count + 1
+        try:
+            return read_excerpt(self.database, header, index) if count < EXCERPTS_IN_A_ROW_MAX else None
+        except ValueError as error:
+            raise CorruptDatabase(f"block 0x{header.hash.hex()} is damaged: {error}") from error
 
     def receipts(self, block_hash: bytes) -> tuple[Receipt, ...] | None:
         """All receipts of a stored block, decoded."""
@@ -252,17 +270,19 @@ class ChainStore:
         operations: tuple[Operation, ...] = (),
         access_list: bytes | None = None,
     ) -> None:
-        """Store a block's header, body, senders, receipts, operations and access list."""
+        """Store a block's header, body, senders, receipts, offsets, operations and access list."""
         entries, header = batch.entries, block.header
         block_hash = header.hash
         entries[schema.HEADER + block_hash] = header.encode()
-        entries[schema.BODY + block_hash] = block.encode_body()
+        entries[schema.BODY + block_hash] = body = block.encode_body()
         block.forget_encoding()
         if senders := known_senders(block.transactions):
             entries[schema.SENDERS + block_hash] = senders
-        entries[schema.RECEIPTS + block_hash] = encode_receipts(receipts)
+        entries[schema.RECEIPTS + block_hash] = encoded_receipts = encode_receipts(receipts)
         for receipt in receipts:
             receipt.forget_encoding()
+        if offsets := encode_offsets(body, encoded_receipts, receipts):
+            entries[schema.OFFSETS + block_hash] = offsets
         if operations:
             entries[schema.OPERATIONS + block_hash] = encode_operations(operations)
         if access_list is not None:
@@ -281,6 +301,7 @@ class ChainStore:
         for name in (schema.header, schema.body, schema.receipts, schema.access_list, schema.seal, schema.operations):
             batch.delete(name(block_hash))
         batch.delete(schema.senders(block_hash))
+        batch.delete(schema.offsets(block_hash))
 
     def forget(self, block_hash: bytes) -> None:
         """Drop a deleted block from the caches."""

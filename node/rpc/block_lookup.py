@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.contents import Contents
+from evmesh.node.chain.excerpts import Excerpt
 from evmesh.node.crypto.hashes import EMPTY_TRIE_ROOT
 from evmesh.node.execution.fees import block_blob_base_fee, excess_blob_gas
 from evmesh.node.primitives.hexadecimal import to_data
@@ -116,11 +117,20 @@ class BlockLookup:
             raise refused("block not found" if isinstance(block, Tag) else f"block {name} not found")
         return found
 
-    def transaction(self, transaction_hash: Hash32) -> tuple[Contents, int] | None:
+    def transaction(self, transaction_hash: Hash32) -> tuple[Contents | Excerpt, int] | None:
         """The block of a mined transaction, and the transaction's index in it; None if there is none."""
         location = self._chain.transaction_location(transaction_hash)
-        block = None if location is None else self._chain.contents_of(location[0])
-        return None if location is None or block is None else (block, location[1])
+        header = None if location is None else self._chain.header_by_hash(location[0])
+        if location is None or header is None:
+            return None
+        block = self._chain.store.excerpt(header, location[1]) or self._chain.contents_of(header.hash)
+        return None if block is None else (block, location[1])
+
+    def transaction_at(self, block: BlockId, index: int) -> Contents | Excerpt | None:
+        """Contents that have the transaction at this index of a block; None if there is none."""
+        header = None if block is Tag.PENDING else self.find(block)
+        found = (None if header is None else self._chain.store.excerpt(header, index)) or self.contents(block)
+        return None if isinstance(found, Contents) and index >= len(found.transactions) else found
 
     def state(self, block: BlockId) -> tuple[Header, StateView]:
         """The header and the state after the block. Raises RpcError if there is no such block or state."""
@@ -173,9 +183,10 @@ class BlockLookup:
 
     def receipt(self, header: Header, index: int) -> Json | Coroutine[Any, Any, Json | None] | None:
         """One receipt as JSON, or a coroutine for it if a large block must be read. None if the block is not stored."""
-        if self._chain.store.is_cached(header.hash) or are_small(header):
-            return self._receipt(header, index)
-        return self._receipt_later(header, index)
+        found = self._chain.store.excerpt(header, index)
+        if found is not None:
+            return encoding.receipt(found, index, self.blob_base_fee)
+        return self._receipt(header, index) if are_small(header) else self._receipt_later(header, index)
 
     async def _receipt_later(self, header: Header, index: int) -> Json | None:
         # of many requests for the same block, only the first needs the worker

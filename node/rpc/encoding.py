@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from evmesh.node.chain.contents import Contents
+from evmesh.node.chain.excerpts import Excerpt
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.evm.addresses import create_address
 from evmesh.node.evm.spec import GAS_PER_BLOB
@@ -174,7 +175,7 @@ def pending_transaction(tx: Transaction) -> Json:
     return _transaction(tx, tx.max_fee_per_gas)
 
 
-def mined_transaction(where: Contents, index: int) -> Json:
+def mined_transaction(where: Contents | Excerpt, index: int) -> Json:
     """A transaction in a block. ``gasPrice`` is the effective gas price."""
     tx = where.transactions[index]
     answer = _transaction(tx, tx.effective_gas_price(where.header.base_fee_per_gas or 0))
@@ -204,7 +205,7 @@ def log(value: Log, where: Header, transaction_hash: Hash32, index: int, log_ind
     }
 
 
-def receipt(block: Contents, index: int, blob_base_fee: Callable[[Header], int | None]) -> Json:
+def receipt(block: Contents | Excerpt, index: int, blob_base_fee: Callable[[Header], int | None]) -> Json:
     """A receipt, with fields of its transaction. ``blob_base_fee`` returns a block's price of blob gas in wei."""
     where, tx, value = block.header, block.transactions[index], block.receipts[index]
     tx_hash = tx.hash

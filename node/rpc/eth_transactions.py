@@ -133,15 +133,15 @@ def get_raw_transaction_by_hash(api: Api, transaction_hash: Hash32) -> str | Non
 @block_method("eth_getTransactionByBlockNumberAndIndex", "eth_getTransactionByBlockHashAndIndex")
 def get_transaction_at(api: Api, block: BlockNumber, index: int) -> Json | None:
     """A transaction by its index in a block; null if there is none."""
-    found = api.blocks.contents(block)
-    return None if found is None or index >= len(found.transactions) else encoding.mined_transaction(found, index)
+    found = api.blocks.transaction_at(block, index)
+    return None if found is None else encoding.mined_transaction(found, index)
 
 
 @block_method("eth_getRawTransactionByBlockNumberAndIndex", "eth_getRawTransactionByBlockHashAndIndex")
 def get_raw_transaction_at(api: Api, block: BlockNumber, index: int) -> str | None:
     """An encoded transaction by its index in a block; null if there is none."""
-    found = api.blocks.contents(block)
-    return None if found is None or index >= len(found.transactions) else to_data(found.transactions[index].encode())
+    found = api.blocks.transaction_at(block, index)
+    return None if found is None else to_data(found.transactions[index].encode())
 
 
 @method("eth_getTransactionReceipt")

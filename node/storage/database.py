@@ -66,6 +66,10 @@ class Database(Protocol):
         """The value, or None."""
         ...
 
+    def get_part(self, key: bytes, start: int, stop: int) -> bytes | None:
+        """``value[start:stop]``, or None. The rest of the value is not copied."""
+        ...
+
     def get_many(self, keys: Sequence[bytes]) -> list[bytes | None]:
         """The values in the order of ``keys``, all from the same moment."""
         ...
@@ -108,6 +112,11 @@ class MemoryDatabase:
     def get(self, key: bytes) -> bytes | None:
         """The value, or None."""
         return self._values.get(key)
+
+    def get_part(self, key: bytes, start: int, stop: int) -> bytes | None:
+        """``value[start:stop]``, or None."""
+        value = self._values.get(key)
+        return None if value is None else value[start:stop]
 
     def get_many(self, keys: Sequence[bytes]) -> list[bytes | None]:
         """The values in the order of ``keys``."""

@@ -99,6 +99,18 @@ class LmdbDatabase:
             except lmdb.Error as error:
                 raise _database_error(error, self._path) from error
 
+    def get_part(self, key: bytes, start: int, stop: int) -> bytes | None:
+        """``value[start:stop]``, or None. The rest of the value is not copied."""
+        with self._map_lock:
+            self._check_open()
+            pending = self._pending
+            try:
+                with self._environment.begin(buffers=True) as transaction:
+                    value = pending[key] if key in pending else self._read(transaction, key)
+                    return None if value is None else bytes(value[start:stop])
+            except lmdb.Error as error:
+                raise _database_error(error, self._path) from error
+
     def get_many(self, keys: Sequence[bytes]) -> list[bytes | None]:
         """The values in the order of ``keys``, all from the same moment."""
         with self._map_lock:

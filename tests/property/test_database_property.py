@@ -48,6 +48,13 @@ class Twins(RuleBasedStateMachine):
     def get(self, key: bytes) -> None:
         assert self.lmdb.get(key) == self.memory.get(key)
 
+    @rule(key=st.one_of(keys, st.just(b"")), start=st.integers(0, 4), stop=st.integers(0, 8) | st.just(2**70))
+    def get_part(self, key: bytes, start: int, stop: int) -> None:
+        whole = self.memory.get(key)
+        expected = None if whole is None else whole[start:stop]
+        for part in (self.lmdb.get_part(key, start, stop), self.memory.get_part(key, start, stop)):
+            assert (type(part), part) == (type(expected), expected)
+
     @rule(some=st.lists(keys, max_size=4))
     def get_many(self, some: list[bytes]) -> None:
         assert self.lmdb.get_many(some) == self.memory.get_many(some)

@@ -75,6 +75,15 @@ def test_storing_a_block_that_was_not_executed_recovers_nothing(recovered):
     assert recovered == []
 
 
+async def test_a_forgotten_block_leaves_nothing_behind():
+    chain, staged, forgotten = make_chain(), Batch(), Batch()
+    block = await advance(chain, *[transfer(0, nonce) for nonce in range(16)])
+    chain.store.stage_block(staged, block, chain.receipts_of(block.hash))
+    chain.store.stage_forgotten(forgotten, block.hash)
+    assert schema.offsets(block.hash) in staged.entries
+    assert staged.entries.keys() <= forgotten.entries.keys()
+
+
 async def test_a_very_large_block_is_only_cached_when_it_is_read(monkeypatch):
     monkeypatch.setattr(store, "REMEMBERED_TRANSACTIONS_MAX", 1)
     chain = make_chain()

@@ -14,6 +14,7 @@ KEYS = {
     "BODY": schema.body(HASH),
     "RECEIPTS": schema.receipts(HASH),
     "SENDERS": schema.senders(HASH),
+    "OFFSETS": schema.offsets(HASH),
     "ACCESS_LIST": schema.access_list(HASH),
     "SEAL": schema.seal(HASH),
     "OPERATIONS": schema.operations(HASH),
