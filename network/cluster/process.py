@@ -24,6 +24,7 @@ from evmesh.node.runtime.platform import processes
 
 POLL_SECONDS: Final = 0.01
 TAIL_BYTES_MAX: Final = 65_536
+"""``tail`` reads so much at once, and at most so much for each line that is wanted."""
 
 
 @frozen
@@ -142,14 +143,19 @@ def node_command(config: Path) -> list[str]:
 
 def tail(path: Path, lines: int) -> list[str]:
     """The last lines of a log file; empty if there is none."""
+    chunks: list[bytes] = []
+    line_ends = 0
     try:
         with path.open("rb") as file:
-            size = file.seek(0, os.SEEK_END)
-            file.seek(max(0, size - TAIL_BYTES_MAX))
-            content = file.read()
+            stop = file.seek(0, os.SEEK_END)
+            while stop > 0 and line_ends <= lines and len(chunks) < lines:
+                start = file.seek(max(0, stop - TAIL_BYTES_MAX))
+                chunks.append(file.read(stop - start))
+                line_ends += chunks[-1].count(b"\n")
+                stop = start
     except OSError:
         return []
-    return content.decode("utf-8", "replace").splitlines()[-lines:] if lines > 0 else []
+    return b"".join(reversed(chunks)).decode("utf-8", "replace").splitlines()[-lines:]
 
 
 def write_secret(path: Path, text: str) -> None:

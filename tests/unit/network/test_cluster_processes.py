@@ -246,3 +246,15 @@ def test_the_exit_code_of_a_node_that_ended_may_come_a_moment_later(tmp_path):
 
     with pytest.raises(Busy):
         wait_ready(run, {"n0": ended}, watch=watch)
+
+
+@pytest.mark.parametrize("wanted", [0, 1, 50, 255, 256, 257, 2000, 3000, 100_000])
+def test_the_tail_of_a_log_has_as_many_whole_lines_as_wanted(tmp_path, wanted):
+    lines = [f"{number:255}" for number in range(3000)]
+    (tmp_path / "node.log").write_text("".join(line + "\n" for line in lines), "utf-8")
+    assert process.tail(tmp_path / "node.log", wanted) == lines[max(0, len(lines) - wanted) :]
+
+
+def test_the_tail_of_an_endless_line_is_limited(tmp_path):
+    (tmp_path / "node.log").write_bytes(b"x" * 1_000_000 + b"\nend")
+    assert [len(line) for line in process.tail(tmp_path / "node.log", 2)] == [2 * 65_536 - 4, 3]
