@@ -11,6 +11,7 @@ from functools import cached_property
 from itertools import accumulate
 from typing import Final, TypeVar, overload
 
+from evmesh.node.chain.excerpts import logs_before_each
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.execution.block import block_size
 from evmesh.node.primitives.scalars import Hash32
@@ -88,14 +89,17 @@ class Contents:
 class PackedContents(Contents):
     """The contents of a block as the database has them."""
 
-    def __init__(self, header: Header, body: bytes, senders: bytes | None, receipts: bytes) -> None:
-        """``senders``: the result of ``known_senders``, if it is stored. Raises RLPError."""
+    def __init__(
+        self, header: Header, body: bytes, senders: bytes | None, receipts: bytes, offsets: bytes | None = None
+    ) -> None:
+        """``senders`` and ``offsets``: from ``known_senders`` and ``encode_offsets``, if stored. Raises RLPError."""
         packed = packed_block(header, body)
         super().__init__(packed.without_transactions())
         self.size = len(packed.encode())
         self._transactions = transactions = packed.transaction_items()
         self._receipts = encoded_receipts = split_receipts(receipts)
         self.weight = max(len(transactions), (len(body) + len(receipts)) // TRANSFER_BYTES)
+        self._offsets = offsets
         self.senders_fit = senders is None or len(senders) == 20 * len(transactions)
 
         # not methods: a reference cycle would keep the bytes in memory until the next garbage collection
@@ -117,6 +121,11 @@ class PackedContents(Contents):
     def transaction_hashes(self) -> list[Hash32]:
         """The hashes of the transactions, in their order."""
         return [keccak256(encoding_in(item)) for item in self._transactions]
+
+    @cached_property
+    def logs_before(self) -> list[int]:
+        """For each receipt the number of logs in the earlier ones. Without offsets this decodes all receipts."""
+        return self._before[1] if self._offsets is None else logs_before_each(self._offsets)
 
     def may_have(self, groups: Iterable[Sequence[bytes]]) -> Iterable[int]:
         """The indexes of the receipts that have the bytes of an address or topic of each group, in any place."""

@@ -68,6 +68,11 @@ def _starts(data: bytes, offset: int) -> list[int]:
     return list(accumulate(map(len, rlp.split_list(data[offset:stop], stop)), initial=start))
 
 
+def logs_before_each(offsets: bytes) -> list[int]:
+    """For each receipt the number of logs in the earlier ones."""
+    return [logs_before for _, _, logs_before in _ROW.iter_unpack(offsets)]
+
+
 def read_excerpt(database: Database, header: Header, index: int) -> Excerpt | None:
     """None if the block has no offsets, or no transaction at this index. Raises ValueError for a damaged sender."""
     block_hash, first = header.hash, max(index - 1, 0)

@@ -126,7 +126,8 @@ class ChainStore:
             if header is None or body is None or receipts is None:
                 return None
             self._contents.make_room()
-            packed = PackedContents(header, body, get(schema.senders(block_hash)), receipts)
+            senders, offsets = get(schema.senders(block_hash)), get(schema.offsets(block_hash))
+            packed = PackedContents(header, body, senders, receipts, offsets)
             if not packed.senders_fit:
                 raise _damaged_senders(block_hash)
             contents = packed if packed.weight > UNPACKED_TRANSACTIONS_MAX else packed.unpacked()

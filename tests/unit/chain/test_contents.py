@@ -5,7 +5,7 @@ import weakref
 
 import pytest
 
-from evmesh.node.chain import contents, store
+from evmesh.node.chain import contents, excerpts, store
 from evmesh.node.chain.contents import Contents, PackedContents
 from evmesh.node.chain.genesis import genesis_from_json
 from evmesh.node.chain.logs import LogFilter, logs_of_block
@@ -26,9 +26,10 @@ def logging(nonce, data, **changes):
     return transfer(0, nonce, to=LOGGER, value=0, data=data, gas_limit=60_000, **changes)
 
 
-@pytest.fixture
-async def both(monkeypatch):
+@pytest.fixture(params=[1, 100], ids=["with offsets", "without"])
+async def both(monkeypatch, request):
     """The store that has written a block, one that has only the database, and the block."""
+    monkeypatch.setattr(excerpts, "TRANSACTIONS_MIN", request.param)
     monkeypatch.setattr(store, "UNPACKED_TRANSACTIONS_MAX", 5)
     document = genesis_json()
     document["alloc"]["0x" + LOGGER.hex()] = {"code": "0x" + CODE.hex(), "balance": "0x0"}
@@ -82,6 +83,13 @@ async def test_a_search_decodes_only_receipts_that_may_match(both, monkeypatch, 
     assert [(log.transaction_index, log.log_index) for log in found] == positions
     assert found == logs_of_block(writer, block.header, wanted)
     assert decoded in (None, len(read))
+
+
+@pytest.mark.parametrize("both", [1], indirect=True)
+async def test_a_search_does_not_count_the_logs_of_other_receipts(both, monkeypatch):
+    _, reader, block = both
+    monkeypatch.delattr(contents, "gas_and_log_count")
+    assert [log.log_index for log in logs_of_block(reader, block.header, LogFilter(topics=((word(3),),)))] == [4]
 
 
 async def test_contents_that_leave_the_cache_are_freed_at_once(both):
