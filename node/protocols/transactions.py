@@ -10,6 +10,7 @@ next ones. If all nodes are connected, each transaction is sent once over each c
 messages on four topics, so that each transaction of a batch is checked by itself.
 
 Blob transactions are large. They are only announced, and a node that fetches one gets it alone, with its blobs.
+On a slow link that takes seconds. So a late answer still counts, and a peer does not get the same blobs again soon.
 """
 
 from __future__ import annotations
@@ -76,6 +77,7 @@ SEEN_MAX: Final = 16_384
 SEEN_MS: Final = 30_000
 """A known hash is not fetched again for this time, even if a block has removed the transaction from the pool."""
 KNOWN_PER_PEER_MAX: Final = 4096
+ASKED_PER_PEER_MAX: Final = 2048
 OUTGOING_MAX: Final = 16_384
 ADDED_AT_ONCE_MAX: Final = 32
 """After so many transactions (100 µs each, most of it for the sender) other tasks of the event loop can run."""
@@ -86,16 +88,18 @@ SERVED_BYTES: Final = Rate(4 * 1024 * 1024, 16 * 1024 * 1024)
 
 NOTED: Final = IGNORE("")
 """Neither changes the score nor is logged."""
+_HAS_ITS_SHARE: Final = IGNORE("it has fetched its share for now")
 _NO_ROOM: Final = (PoolCode.POOL_FULL, PoolCode.UNDERPRICED)
 
 
 class _PeerState:
-    """What a peer's pool has, and what to announce to it with the next batch."""
+    """What a peer's pool has, what it was asked for, and what to announce to it with the next batch."""
 
-    __slots__ = ("known", "served", "soon")
+    __slots__ = ("asked", "known", "served", "soon")
 
     def __init__(self, now_ms: int) -> None:
         self.known: BoundedCache[Hash32, bool] = BoundedCache(KNOWN_PER_PEER_MAX)
+        self.asked: BoundedCache[Hash32, bool] = BoundedCache(ASKED_PER_PEER_MAX)
         self.soon: dict[Hash32, None] = {}
         self.served = TokenBucket(SERVED_BYTES, now_ms)
 
@@ -134,6 +138,8 @@ class TransactionExchange:
         self._missing = FetchTable(FETCHES)
         self._seen: BoundedCache[Hash32, int] = BoundedCache(SEEN_MAX)  # hash -> when
         self._no_room: BoundedCache[Hash32, int] = BoundedCache(SEEN_MAX)  # hash -> when the full pool refused it
+        self._blobs_sent: BoundedCache[tuple[NodeId, Hash32], int] = BoundedCache(SEEN_MAX)
+        """When a peer got a blob transaction. It outlasts sessions, which end if a frame is too large for the link."""
         self._added: list[Hash32] = []  # since the last late announcements
         self._outgoing: dict[Hash32, Transaction] = {}
         self._outgoing_bytes = 0
@@ -274,6 +280,7 @@ class TransactionExchange:
 
     def _ask(self, node_id: NodeId) -> None:
         while hashes := self._missing.ask(node_id, self._runtime.clock.monotonic_ms(), WANTED_MAX):
+            self._peers[node_id].asked.put_all(dict.fromkeys(hashes, True))
             self._switch.send(node_id, WANTED, b"".join(hashes))
 
     # --- what peers send ---
@@ -299,17 +306,20 @@ class TransactionExchange:
         if peer is None:
             return IGNORE("peer is gone")
         found = [tx for tx in map(self._pool.get, hashes) if tx is not None]
-        messages = [
-            (BATCH, self._stamp() + batch) for batch in _batches(tx.encode() for tx in found if tx.type != BLOB)
-        ]
+        now_ms = self._runtime.clock.monotonic_ms()
+        for batch in _batches(tx.encode() for tx in found if tx.type != BLOB):
+            if not peer.served.take(now_ms, len(batch)):
+                return _HAS_ITS_SHARE
+            self._switch.send(node_id, BATCH, self._stamp() + batch)
         for tx in found:
-            sidecar = self._pool.sidecar(tx.hash)
-            if sidecar is not None:
-                messages.append((BLOBS, encode_wrapped(tx.encode(), sidecar)))
-        for topic, message in messages:
-            if not peer.served.take(self._runtime.clock.monotonic_ms(), len(message)):
-                return IGNORE("it has fetched its share for now")
-            self._switch.send(node_id, topic, message)
+            sidecar, sent_ms = self._pool.sidecar(tx.hash), self._blobs_sent.get((node_id, tx.hash))
+            if sidecar is None or (sent_ms is not None and now_ms - sent_ms < self._seen_kept_ms):
+                continue
+            message = encode_wrapped(tx.encode(), sidecar)
+            if not peer.served.take(now_ms, len(message)):
+                return _HAS_ITS_SHARE
+            self._blobs_sent.put((node_id, tx.hash), now_ms)
+            self._switch.send(node_id, BLOBS, message)
         return NOTED
 
     async def _on_blobs(self, node_id: NodeId, payload: bytes) -> Verdict:
@@ -318,9 +328,10 @@ class TransactionExchange:
             raw, sidecar = decode_wrapped(payload)
         except InvalidSidecar as error:
             return REJECT(f"no blob transaction: {error}")
-        tx_hash = keccak256(raw)
-        if tx_hash not in self._missing or not self._unknown([tx_hash]):
+        tx_hash, peer = keccak256(raw), self._peers.get(node_id)
+        if peer is None or peer.asked.peek(tx_hash) is None or not self._unknown([tx_hash]):
             return IGNORE("nobody asked for it")
+        peer.asked.drop(tx_hash)
         self._missing.got(tx_hash)
         tx = _read({tx_hash: raw})[0]
         if isinstance(tx, InvalidTransaction):

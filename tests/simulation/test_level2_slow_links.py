@@ -1,15 +1,19 @@
 """Whole nodes under virtual time, on links of 100 kB/s: nodes do not send again what is still on the way."""
 
+from dataclasses import replace
 from itertools import permutations
 
 import pytest
 
 from evmesh.network.faults.link_policy import LinkCondition
+from evmesh.network.load.constant_blobs import constant_sidecar, hashes_of
 from evmesh.network.load.workloads import FEES
 from evmesh.network.simulator.blueprint import make_blueprint
 from evmesh.network.simulator.simulation import Simulation
 from evmesh.network.wallet import build
 from evmesh.node.consensus.engine import SendDecided
+from evmesh.node.types.blobs import encode_wrapped
+from evmesh.node.types.transactions import BLOB
 
 RATE = 100_000
 
@@ -118,3 +122,28 @@ def test_a_large_transaction_gets_into_a_block_although_each_height_takes_many_r
         tx = build(blueprint.accounts[0], blueprint.genesis.chain_id, 0, FEES, 1_400_000, bytes(20), 1, bytes(130_000))
         simulation.submit("n0", tx)
         assert simulation.world.run_until(lambda: simulation.nodes["n0"].chain.transaction_location(tx.hash), 200_000)
+
+
+@pytest.mark.parametrize(
+    ("blobs", "count", "lost_max"),
+    [(3, 3, 0), (6, 1, 6)],  # a session with each peer, and another one if both sides dial
+    ids=["later than the time for an answer", "later than the time for a frame"],
+)
+def test_blobs_that_take_long_on_a_link_get_into_a_block(blobs, count, lost_max):
+    blueprint = make_blueprint(1, log_level="error")
+    with Simulation(1, blueprint=blueprint, links=LinkCondition(delay_ms=5, bandwidth_bytes_per_s=RATE)) as simulation:
+        simulation.start()
+        assert simulation.run_until_height(2)
+        sidecar, sent, lost = constant_sidecar(*range(1, blobs + 1)), [], []
+        simulation.nodes["n0"].switch.on_peer_down(lost.append)
+        for sender in blueprint.accounts[:count]:
+            tx = build(sender, blueprint.genesis.chain_id, 0, FEES, 21_000, bytes(20), 0)
+            tx = replace(tx, type=BLOB, max_fee_per_blob_gas=10**9, blob_versioned_hashes=hashes_of(sidecar))
+            sent.append(tx := tx.signed_by(sender.private_key))
+            simulation.sent[tx.hash] = tx
+            raw = encode_wrapped(tx.encode(), sidecar)
+            simulation.begin("n0", simulation.ask("n0", "eth_sendRawTransaction", "0x" + raw.hex()))
+        simulation.run_for(25_000)
+        for node in simulation.nodes.values():
+            assert all(node.chain.transaction_location(tx.hash) for tx in sent)
+        assert len(lost) <= lost_max

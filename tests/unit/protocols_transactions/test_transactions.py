@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
@@ -11,112 +11,18 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from evmesh.network.load.constant_blobs import constant_sidecar, hashes_of
 from evmesh.network.simulator.blueprint import make_blueprint
 from evmesh.network.simulator.simulation import Simulation
 from evmesh.network.simulator.traffic import FEES
 from evmesh.network.wallet import build
 from evmesh.node.chain.feed import NewHead
-from evmesh.node.p2p.identity import NodeId
 from evmesh.node.p2p.verdict import VerdictKind
 from evmesh.node.protocols import transactions
-from evmesh.node.protocols.transactions import BATCH, BLOBS, HASHES, WANTED, TransactionExchange
-from evmesh.node.runtime.task_scope import TaskScope
-from evmesh.node.txpool.pool import TxPool
-from evmesh.node.types.blobs import Sidecar, encode_wrapped
-from evmesh.node.types.transactions import BLOB, Transaction
-from tests.unit.execution.world import World as ChainWorld
+from evmesh.node.protocols.transactions import BATCH, HASHES, WANTED
+from evmesh.node.types.transactions import Transaction
 from tests.unit.execution.world import transaction
-from tests.unit.p2p.switch_world import Member, World
-from tests.unit.txpool.pool_world import follow, pool_on
-
-
-class Pools:
-    """Switches with real pools on them."""
-
-    def __init__(self) -> None:
-        self.decided: dict[str, int] = {}
-        """The latest decision of each node, for blocks on demand."""
-        self.world = World()
-        self.chain = ChainWorld()
-        self.pools: dict[str, TxPool] = {}
-        self.exchanges: dict[str, TransactionExchange] = {}
-        self.sent: list[tuple[str, str, str, bytes]] = []
-        self._scopes: list[Any] = []
-
-    def add(self, name: str, *bootnodes: str, **settings: Any) -> Member:
-        world = self.world
-        member = world.add(name, *bootnodes, up=False, **settings)
-        pool = self.pools[name] = pool_on(self.chain)
-        exchange = self.exchanges[name] = TransactionExchange(
-            pool,
-            member.switch,
-            member.runtime,
-            member.switch._log,
-            (lambda: self.decided[name]) if self.decided else None,
-        )
-        send = member.switch.send
-
-        def counted(node_id: NodeId, topic: str, payload: bytes) -> bool:
-            self.sent.append((name, world.names[node_id], topic, payload))
-            return send(node_id, topic, payload)
-
-        member.switch.send = counted  # type: ignore[method-assign]
-
-        async def run() -> None:
-            async with TaskScope("transactions") as scope:
-                exchange.start(scope)
-                await member.switch.start()
-                await member.switch.wait_stopped()
-
-        self._scopes.append(world.task(name, run()))
-        world.wait(1)
-        return member
-
-    def mesh(self, *names: str) -> None:
-        for name in names:
-            self.add(name, *names[: names.index(name)])
-        self.world.full_mesh(*names)
-
-    def line(self, *names: str) -> None:
-        for before, name in zip(("", *names), names, strict=False):
-            self.add(name, *([before] if before else []), discovery=False)
-        self.world.wait(1000)
-
-    def hand_in(self, name: str, *txs: Transaction) -> None:
-        async def add() -> None:
-            for tx in txs:
-                self.pools[name].add(tx, True)
-
-        self.world.do(name, add())
-
-    def hashes(self, name: str) -> set[bytes]:
-        return {tx.hash for tx in self.pools[name].transactions()}
-
-    def all_have(self, *txs: Transaction) -> bool:
-        wanted = {tx.hash for tx in txs}
-        return all(wanted <= self.hashes(name) for name in self.pools)
-
-    def batches(self, target: str | None = None) -> list[tuple[str, str, int]]:
-        return [
-            (source, to, len(msgpack.unpackb(payload)))
-            for source, to, topic, payload in self.sent
-            if topic == BATCH and target in (None, to)
-        ]
-
-    def judge(self, name: str, source: str, topic: str, payload: bytes) -> VerdictKind:
-        """What ``name`` says of a message from ``source``."""
-        member = self.world.members[name]
-        handler = member.switch.gossip._handlers[topic]
-        verdict = self.world.do(name, handler(self.world.identity(source).node_id, payload))  # type: ignore[arg-type]
-        return verdict.kind  # type: ignore[no-any-return]
-
-
-@pytest.fixture
-def pools() -> Iterator[Pools]:
-    made = Pools()
-    yield made
-    made.world.close()
+from tests.unit.protocols_transactions.pools import Pools
+from tests.unit.txpool.pool_world import follow
 
 
 def transfers(sender: int, count: int, start: int = 0) -> list[Transaction]:
@@ -436,50 +342,3 @@ def test_large_batches_are_split(pools: Pools) -> None:
     pools.hand_in("a", *txs)
     pools.world.until(lambda: pools.all_have(*txs), 500)
     assert max(len(payload) for _, _, topic, payload in pools.sent if topic == BATCH) <= 64 * 1024
-
-
-SIDECAR = constant_sidecar(5)
-
-
-def blob_transaction(**fields: Any) -> Transaction:
-    return transaction(
-        **{"type": BLOB, "blob_versioned_hashes": hashes_of(SIDECAR), "max_fee_per_blob_gas": 10, **fields}
-    )
-
-
-def test_blob_transactions_are_announced_and_fetched_with_their_blobs(pools: Pools) -> None:
-    pools.line("a", "b", "c")
-    tx = blob_transaction()
-
-    async def add() -> None:
-        pools.pools["a"].add(tx, True, SIDECAR)
-
-    pools.world.do("a", add())
-    pools.world.wait(3000)
-    assert pools.all_have(tx)
-    assert pools.pools["c"].sidecar(tx.hash) == SIDECAR
-    assert pools.batches() == []
-    assert [(source, to) for source, to, topic, _ in pools.sent if topic == BLOBS] == [("a", "b"), ("b", "c")]
-
-
-def test_blobs_that_nobody_asked_for_are_not_looked_at(pools: Pools, monkeypatch: pytest.MonkeyPatch) -> None:
-    pools.line("a", "b")
-    checked: list[int] = []
-    monkeypatch.setattr(Sidecar, "holds", lambda self: checked.append(1) or True)
-    payload = encode_wrapped(blob_transaction().encode(), SIDECAR)
-    assert pools.judge("b", "a", BLOBS, payload) is VerdictKind.IGNORE
-    assert checked == []
-    assert pools.judge("b", "a", BLOBS, b"\x03junk") is VerdictKind.REJECT
-    assert pools.judge("b", "a", BLOBS, bytes(6 * 2**20)) is VerdictKind.REJECT
-
-
-@pytest.mark.parametrize("bad", ["proof", "transaction"])
-def test_blobs_that_do_not_hold_are_a_lie(pools: Pools, bad: str) -> None:
-    pools.line("a", "b")
-    tx = blob_transaction() if bad == "proof" else blob_transaction(gas_limit=20_999)
-    broken = replace(SIDECAR, proofs=(SIDECAR.commitments[0], *SIDECAR.proofs[1:])) if bad == "proof" else SIDECAR
-    # the answer is lost on the way, so that the hash stays wanted
-    pools.world.members["a"].switch.send = lambda *_: True  # type: ignore[method-assign]
-    assert pools.judge("b", "a", HASHES, tx.hash) is VerdictKind.IGNORE
-    assert pools.judge("b", "a", BLOBS, encode_wrapped(tx.encode(), broken)) is VerdictKind.REJECT
-    assert tx.hash not in pools.pools["b"]
