@@ -4,14 +4,28 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final
 
 from evmesh.node.types.decisions import ORDERS_MAX, Ordered, Write
 
 WAITING_MAX: Final = 4096
+TOGETHER_BYTES_MAX: Final = 128 * 1024
+"""Several orders are decided or repeated together only up to this size, so that they can cross a slow link."""
 DONE_KEPT: Final = 256
 """The number of decisions whose orders are remembered, so that no order is executed twice."""
+
+
+def first_that_fit(orders: Sequence[Ordered]) -> tuple[Ordered, ...]:
+    """The first orders up to TOGETHER_BYTES_MAX, or a single larger one."""
+    if len(orders) < 2:  # no need to encode it
+        return tuple(orders)
+    size = 0
+    for count, ordered in enumerate(orders):
+        size += len(ordered.encode())
+        if count and size > TOGETHER_BYTES_MAX:
+            return tuple(orders[:count])
+    return tuple(orders)
 
 
 class OrderQueue:
@@ -60,7 +74,7 @@ class OrderQueue:
             chosen.append(ordered)
             if not isinstance(ordered.order, Write) or len(chosen) == ORDERS_MAX:
                 break
-        return tuple(chosen)
+        return first_that_fit(chosen)
 
     def is_done(self, order_id: bytes) -> bool:
         """Whether one of the last DONE_KEPT decisions has executed this order."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
-from evmesh.node.chain.order_queue import OrderQueue
+from evmesh.node.chain.order_queue import OrderQueue, first_that_fit
 from evmesh.node.p2p.identity import NodeId
 from evmesh.node.p2p.switch import Switch
 from evmesh.node.p2p.verdict import ACCEPT, IGNORE, REJECT, Verdict
@@ -19,6 +19,9 @@ ORDERS: Final = "dev/orders"
 """The topic. Each message is one encoded order."""
 ORDER_BYTES_MAX: Final = 4 * 1024 * 1024
 REPEAT_MS: Final = 500
+REPEAT_MS_MAX: Final = 8000
+REPEATED_BYTES_PER_MS: Final = 16
+"""Large orders are repeated less often, because on a slow link the copies would leave no room for votes."""
 REPEAT_MAX: Final = 64
 
 
@@ -35,16 +38,25 @@ class OrderExchange:
         self._switch.gossip.publish(ORDERS, ordered.encode())
 
     async def repeat(self) -> None:
-        """Repeat orders that have waited for long. Never returns."""
+        """Repeat the oldest orders if they have waited for long. Never returns."""
         before: dict[bytes, None] = {}
+        waited_ms = 0
         while True:
             await asyncio.sleep(REPEAT_MS / 1000)
             waiting = self._queue.waiting()
-            for ordered in [ordered for ordered in waiting if ordered.id in before][:REPEAT_MAX]:
-                payload = ordered.encode()
-                for peer in self._switch.peer_ids():
-                    self._switch.send(peer, ORDERS, payload)
+            overdue = [ordered for ordered in waiting if ordered.id in before][:REPEAT_MAX]
+            payloads = [ordered.encode() for ordered in first_that_fit(overdue)]
             before = {ordered.id: None for ordered in waiting}
+            waited_ms = waited_ms + REPEAT_MS if payloads else 0
+            if waited_ms >= min(sum(map(len, payloads)) // REPEATED_BYTES_PER_MS, REPEAT_MS_MAX):
+                waited_ms = 0
+                self._send(payloads)
+
+    def _send(self, payloads: list[bytes]) -> None:
+        for peer in self._switch.peer_ids():
+            if not self._switch.is_congested(peer):
+                for payload in payloads:
+                    self._switch.send(peer, ORDERS, payload)
 
     async def _on_order(self, peer: NodeId, payload: bytes) -> Verdict:
         if len(payload) > ORDER_BYTES_MAX:

@@ -147,3 +147,31 @@ def test_blobs_that_take_long_on_a_link_get_into_a_block(blobs, count, lost_max)
         for node in simulation.nodes.values():
             assert all(node.chain.transaction_location(tx.hash) for tx in sent)
         assert len(lost) <= lost_max
+
+
+@pytest.mark.parametrize(("count", "size", "within_ms"), [(1, 100_000, 10_000), (30, 24_000, 80_000)])
+def test_large_orders_do_not_stop_a_development_chain(count, size, within_ms):
+    blueprint = make_blueprint(1, dev=True, log_level="error")
+    with Simulation(1, blueprint=blueprint, links=LinkCondition(delay_ms=5, bandwidth_bytes_per_s=RATE)) as simulation:
+        simulation.start()
+        simulation.run_for(3000)
+        accounts = [f"0x{1000 + index:040x}" for index in range(count)]
+        for account in accounts:
+            simulation.begin("n1", simulation.ask("n1", "anvil_setCode", account, "0x" + "5b" * size))
+        simulation.run_for(within_ms)
+        assert [len(node.ledger.queue) for node in simulation.nodes.values()] == [0] * 4
+        assert simulation.rpc("n3", "eth_getCode", accounts[-1]) == "0x" + "5b" * size
+
+
+def test_a_large_order_that_was_lost_is_sent_again():
+    with Simulation(1, blueprint=make_blueprint(1, dev=True, log_level="error")) as simulation:
+        simulation.start()
+        simulation.run_for(3000)
+        simulation.partition(["n0", "n1", "n2"], ["n3"])
+        simulation.run_for(10_000)
+        account, code = "0x" + "ab" * 20, "0x" + "5b" * 250_000
+        simulation.begin("n3", simulation.ask("n3", "anvil_setCode", account, code))
+        simulation.run_for(1000)
+        simulation.heal()
+        simulation.run_for(10_000)
+        assert simulation.rpc("n0", "eth_getCode", account) == code
