@@ -24,7 +24,7 @@ from evmesh.node.runtime.platform import processes
 
 POLL_SECONDS: Final = 0.01
 TAIL_BYTES_MAX: Final = 65_536
-"""``tail`` reads so much at once, and at most so much for each line that is wanted."""
+"""``tail`` reads chunks of this size, at most one for each line that the caller wants."""
 
 
 @frozen

@@ -18,7 +18,7 @@ DONE_KEPT: Final = 256
 
 def first_that_fit(orders: Sequence[Ordered]) -> tuple[Ordered, ...]:
     """The first orders up to TOGETHER_BYTES_MAX, or a single larger one."""
-    if len(orders) < 2:  # no need to encode it
+    if len(orders) < 2:  # a single order always fits, and encoding a large one takes time
         return tuple(orders)
     size = 0
     for count, ordered in enumerate(orders):

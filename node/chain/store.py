@@ -35,7 +35,7 @@ REMEMBERED_TRANSACTIONS_MAX: Final = CACHED_TRANSACTIONS // 2
 UNPACKED_TRANSACTIONS_MAX: Final = 512
 """A block up to this size is decoded as a whole. That takes a few milliseconds, and later reads are quicker."""
 EXCERPTS_IN_A_ROW_MAX: Final = 32
-"""So many excerpts take as long as reading their block. A client that asks for more probably wants all of it."""
+"""After so many excerpts of one block in a row, the client probably wants all of it. Then caching is quicker."""
 STATE_FROM: Final = "state-from"
 BLOCKS_FROM: Final = "blocks-from"
 
@@ -71,7 +71,7 @@ class ChainStore:
         self._blocks: BoundedCache[bytes, Block] = BoundedCache(CACHED_TRANSACTIONS, _weight_of_block)
         self._contents: BoundedCache[bytes, Contents] = BoundedCache(CACHED_TRANSACTIONS, _weight_of_contents)
         self._excerpts = b"", 0
-        """The block of the latest excerpt, and how many of it were read in a row."""
+        """The hash of the block that clients last asked for an excerpt, and the number of such requests in a row."""
         self.named: dict[Address, None] = {}
         """Accounts whose addresses the database has by their hashes (``preimages``), so they need not be written."""
         self._steps = 0

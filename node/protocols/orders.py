@@ -21,7 +21,7 @@ ORDER_BYTES_MAX: Final = 4 * 1024 * 1024
 REPEAT_MS: Final = 500
 REPEAT_MS_MAX: Final = 8000
 REPEATED_BYTES_PER_MS: Final = 16
-"""Large orders are repeated less often, because on a slow link the copies would leave no room for votes."""
+"""Sets the pause between copies of large orders, which would else leave no room for votes on a slow link."""
 REPEAT_MAX: Final = 64
 
 

@@ -139,7 +139,7 @@ class TransactionExchange:
         self._seen: BoundedCache[Hash32, int] = BoundedCache(SEEN_MAX)  # hash -> when
         self._no_room: BoundedCache[Hash32, int] = BoundedCache(SEEN_MAX)  # hash -> when the full pool refused it
         self._blobs_sent: BoundedCache[tuple[NodeId, Hash32], int] = BoundedCache(SEEN_MAX)
-        """When a peer got a blob transaction. It outlasts sessions, which end if a frame is too large for the link."""
+        """When this node sent a peer these blobs. Kept after the session, because large blobs can have ended it."""
         self._added: list[Hash32] = []  # since the last late announcements
         self._outgoing: dict[Hash32, Transaction] = {}
         self._outgoing_bytes = 0
