@@ -23,9 +23,9 @@ from evmesh.network.client import NodeUnreachable
 from evmesh.network.cluster import companion
 from evmesh.network.cluster.console_lines import GrowingLog, readable
 from evmesh.network.cluster.fault_board import read_board
+from evmesh.network.cluster.merged_logs import merged
 from evmesh.network.cluster.node_flaws import flaws_of
 from evmesh.network.cluster.observer import NodeStatus, observe
-from evmesh.network.cluster.process import tail
 from evmesh.network.cluster.run_directory import NetworkFile, RunDirectory
 from evmesh.network.failures import BadInput, Disagreement
 from evmesh.network.provision import funded_accounts, genesis_balances
@@ -139,11 +139,8 @@ def logs(run: RunDirectory, out: Output, node: str | None, follow: bool, lines: 
     """Show the nodes' logs: the last lines of one node, or of all nodes sorted by time."""
     names = [run.node(node).name] if node else run.node_names()
     growing = {name: GrowingLog(run.log_file(name)) for name in names}
-    entries = [(line, name) for name, log in growing.items() for line in tail(log.path, lines)]
-    if len(names) > 1:
-        entries.sort(key=lambda entry: _stamp(entry[0]))
     stacks = RunStacks(run)
-    for line, name in entries:
+    for line, name in merged({name: log.path for name, log in growing.items()}, lines):
         _show(out, name, line, stacks)
     while follow:
         fresh = [(line, name) for name, log in growing.items() for line in log.new()]
@@ -151,11 +148,6 @@ def logs(run: RunDirectory, out: Output, node: str | None, follow: bool, lines: 
             _show(out, name, line, stacks)
         if not fresh:
             time.sleep(0.1)
-
-
-def _stamp(line: str) -> str:
-    """The time at the start of a line, in both formats: ``02:17:15.245 …`` and ``{"ts":1764037035245,…``."""
-    return line[6:19] if line.startswith('{"ts":') else line[:12]
 
 
 def _show(out: Output, name: str, line: str, stacks: RunStacks) -> None:

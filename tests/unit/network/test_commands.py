@@ -126,6 +126,12 @@ def test_a_stopped_network_can_be_looked_at(capsys, make_run):
     assert not run_dir.path.exists()
 
 
+def test_the_logs_of_all_nodes_show_a_traceback_in_its_order(capsys, make_run):
+    crash = "00:00:02.000 INFO n0 ready\nTraceback (most recent call last):\n  File x\nKeyError: 1\n"
+    make_run("some-run").log_file("n0").write_text(crash)
+    assert outcome(capsys, "logs", "--network", "some-run")[:2] == (0, crash)
+
+
 def test_a_failed_start_leaves_no_directory(capsys, state_home, tmp_path):
     broken = tmp_path / "g.json"
     broken.write_text("{}")
