@@ -25,6 +25,12 @@ RARE: Final = 0.005
 """A gap that is less likely than this is no coincidence."""
 POS_LAG_EPOCHS: Final = 3
 """Without problems the finalized checkpoint is two epochs old, and three at the end of an epoch."""
+_IDLE: Final = {
+    "demand": "Blocks are made on demand, and no transaction waits",
+    "interval": "Blocks are made at intervals, and the next one is not due yet",
+    "off": "Mining is off, so only evm_mine makes blocks",
+}
+"""Why a development chain has nothing to decide, by its ``mining``."""
 
 
 @frozen
@@ -117,10 +123,7 @@ def _bft_stalled(reports: Reports) -> Answer:
     height = head + 1
     behind = [report.name for report in reports.answering if report.number(mark) < head - 1]
     if reports.on_demand and not any(report.status["decided"]["waiting"] for report in reports.answering):
-        newest = best.number("head")
-        headline = (
-            f"Blocks are made on demand, and no transaction waits: #{newest} is the newest (engine {reports.engine})."
-        )
+        headline = f"{_IDLE[reports.mining]}: #{best.number('head')} is the newest (engine {reports.engine})."
         return _going_on(reports, best, headline, "", behind)
     slower = _slower(reports)
     usual_ms = max(reports.block_time_ms, reports.pace_ms or 0)

@@ -70,6 +70,8 @@ def why_waits(reports: Reports, clients: Sequence[NodeClient], transaction_hash:
             causes.append(Cause((name,), f"has not received it: {cut}", cut.kind, cut.clock, "evmesh heal"))
     if causes:
         return Answer(False, f"{where} only.", causes=tuple(causes))
+    if reports.mining == "off":
+        return Answer(True, f"{where}. It waits for evm_mine, because mining is off.")
     return Answer(True, f"{where}; nothing prevents it. One of the next blocks should include it.")
 
 

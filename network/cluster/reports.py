@@ -78,6 +78,14 @@ class Reports:
         return any("decided" in report.status for report in self.answering)
 
     @property
+    def mining(self) -> str:
+        """With blocks on demand: ``demand``, ``interval`` or ``off``, as users have set it last. Else empty."""
+        if not self.on_demand:
+            return ""
+        newest = max(self.answering, key=lambda report: report.number("decided"))
+        return str(newest.status["decided"].get("mining", "demand"))  # nodes of earlier versions do not say it
+
+    @property
     def pace_ms(self) -> int | None:
         """The average time between the last blocks, without the longest gap. None if there are too few blocks.
 

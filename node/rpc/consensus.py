@@ -58,8 +58,8 @@ def status(api: Api) -> Json:
 
     ``head``, ``safe`` and ``finalized`` are {number, hash, stateRoot, timestamp}; ``consensus`` is evmesh_consensus
     without its validators, ``validators`` is evmesh_validators; ``decided``, with blocks on demand, is the latest
-    decision and whether work is ``waiting``; ``role`` is validator, follower, archive, or joining
-    during fast sync; ``health`` is "ok" or describes the problem.
+    decision, whether work is ``waiting``, and how ``mining`` is set: demand, interval or off; ``role`` is validator,
+    follower, archive, or joining during fast sync; ``health`` is "ok" or describes the problem.
     """
     backend = api.backend
     chain = backend.chain
@@ -92,7 +92,9 @@ def _decided(api: Api) -> Json:
     if ledger is None:
         return {}
     waiting = next(pool.candidates(*ledger.prices_after(ledger.head, 0)), None) is not None
-    return {"decided": {**_mark(ledger.head), "waiting": ledger.wants_block(waiting)}}
+    settings = ledger.position.settings
+    mining = "demand" if settings.automine else "off" if settings.interval_ms is None else "interval"
+    return {"decided": {**_mark(ledger.head), "waiting": ledger.wants_block(waiting), "mining": mining}}
 
 
 @method("evmesh_decisions")

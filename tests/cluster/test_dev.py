@@ -69,6 +69,23 @@ def test_every_node_follows_cheats_blocks_and_returns_also_one_that_was_away(she
     assert code == 0, f"{out}\n{err}"
 
 
+def test_why_says_what_makes_the_next_block(shell):
+    cluster = shell.up("--dev", "--nodes", "1", "--name", "manual", block_time=None)
+    try:
+        node = cluster.clients[0]
+        assert "made on demand" in cluster.json("why")["answer"]
+        node.call("evm_setAutomine", False)
+        sent = node.call("eth_sendTransaction", {"from": cluster.accounts[0].checksummed, "to": OTHER})
+        assert "only evm_mine makes blocks" in cluster.json("why")["answer"]
+        assert "It waits for evm_mine" in cluster.json("why", "pending", sent)["answer"]
+        node.call("evm_setIntervalMining", 600)
+        assert "at intervals" in cluster.json("why")["answer"]
+        assert "nothing prevents it" in cluster.json("why", "pending", sent)["answer"]
+    finally:
+        cluster.close()
+        shell.run("down", cluster.name, "--remove", "--timeout", "3")
+
+
 def test_a_failed_call_shows_its_contracts_functions_and_lines(shell):
     cluster = shell.up("--dev", "--nodes", "1", "--name", "failures", block_time=None)
     try:
