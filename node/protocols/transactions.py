@@ -16,11 +16,8 @@ On a slow link that takes seconds. So a late answer still counts, and a peer doe
 from __future__ import annotations
 
 import asyncio
-import struct
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, Final
-
-import msgpack
+from typing import Final
 
 from evmesh.node.chain.block_work import BlockWork
 from evmesh.node.crypto.hashes import keccak256
@@ -31,6 +28,18 @@ from evmesh.node.p2p.switch import Switch
 from evmesh.node.p2p.verdict import ACCEPT, IGNORE, REJECT, Verdict
 from evmesh.node.primitives.bounded_cache import BoundedCache
 from evmesh.node.primitives.scalars import Hash32
+from evmesh.node.protocols.transaction_messages import (
+    BATCH,
+    BATCH_BYTES,
+    BLOBS,
+    HASHES,
+    HASHES_MAX,
+    WANTED,
+    WANTED_MAX,
+    join_batches,
+    split_batch,
+    split_hashes,
+)
 from evmesh.node.runtime.runtime import Runtime
 from evmesh.node.runtime.task_scope import TaskScope
 from evmesh.node.state.pinned import NotHere
@@ -41,16 +50,6 @@ from evmesh.node.types.blobs import InvalidSidecar, Sidecar, decode_wrapped, enc
 from evmesh.node.types.invalid import InvalidTransaction
 from evmesh.node.types.transactions import BLOB, Transaction, decode
 
-BATCH: Final = "tx/batch"
-"""Topic: a msgpack array of encoded transactions."""
-HASHES: Final = "tx/hashes"
-"""Topic: hashes of transactions that the sender has."""
-WANTED: Final = "tx/wanted"
-"""Topic: hashes of transactions that the sender requests."""
-
-BLOBS: Final = "tx/blobs"
-"""Topic: a blob transaction in its network encoding."""
-
 WINDOW_MS: Final = 25
 """How long transactions are collected for a batch."""
 BETWEEN_MS: Final = 100
@@ -58,14 +57,7 @@ BETWEEN_MS: Final = 100
 
 It does not hold for the last BETWEEN_MS before a block is due, so that the proposer has the newest transactions.
 """
-BATCH_BYTES: Final = 60 * 1024
-"""Below the 64 KiB of a p2p frame, which needs some bytes itself."""
-BATCH_BYTES_MAX: Final = 256 * 1024
-"""A batch can have a single larger transaction. The pool limits its size."""
-BATCH_ITEMS_MAX: Final = 4096
 STAMP_BYTES: Final = 8
-HASHES_MAX: Final = 1024
-WANTED_MAX: Final = 256
 LATE_MS: Final = 500
 HURRIED_BETWEEN_MS: Final = 2
 HURRIED_LATE_MS: Final = 100
@@ -243,11 +235,11 @@ class TransactionExchange:
         outgoing, self._outgoing, self._outgoing_bytes = self._outgoing, {}, 0
         if not outgoing:
             return
-        for_all = _batches(tx.encode() for tx in outgoing.values())
+        for_all = join_batches(tx.encode() for tx in outgoing.values())
         for node_id, peer in self._peers.items():
             unknown, batches = peer.known.unknown(outgoing), for_all
             if len(unknown) < len(outgoing):
-                batches = _batches(outgoing[tx_hash].encode() for tx_hash in unknown)
+                batches = join_batches(outgoing[tx_hash].encode() for tx_hash in unknown)
             for batch in batches:
                 self._switch.send(node_id, BATCH, self._stamp() + batch)
 
@@ -286,7 +278,7 @@ class TransactionExchange:
     # --- what peers send ---
 
     async def _on_hashes(self, node_id: NodeId, payload: bytes) -> Verdict:
-        hashes = _split_hashes(payload, HASHES_MAX)
+        hashes = split_hashes(payload, HASHES_MAX)
         if hashes is None:
             return REJECT(f"{len(payload)} bytes are no list of up to {HASHES_MAX} hashes")
         peer = self._peers.get(node_id)
@@ -299,7 +291,7 @@ class TransactionExchange:
         return NOTED
 
     async def _on_wanted(self, node_id: NodeId, payload: bytes) -> Verdict:
-        hashes = _split_hashes(payload, WANTED_MAX)
+        hashes = split_hashes(payload, WANTED_MAX)
         if hashes is None:
             return REJECT(f"{len(payload)} bytes are no list of up to {WANTED_MAX} hashes")
         peer = self._peers.get(node_id)
@@ -307,7 +299,7 @@ class TransactionExchange:
             return IGNORE("peer is gone")
         found = [tx for tx in map(self._pool.get, hashes) if tx is not None]
         now_ms = self._runtime.clock.monotonic_ms()
-        for batch in _batches(tx.encode() for tx in found if tx.type != BLOB):
+        for batch in join_batches(tx.encode() for tx in found if tx.type != BLOB):
             if not peer.served.take(now_ms, len(batch)):
                 return _HAS_ITS_SHARE
             self._switch.send(node_id, BATCH, self._stamp() + batch)
@@ -347,7 +339,7 @@ class TransactionExchange:
             stamp, payload = payload[:STAMP_BYTES], payload[STAMP_BYTES:]
             if int.from_bytes(stamp, "big") < self._undone_by:
                 return IGNORE("its sender does not know yet which transactions were undone")
-        items = _split_batch(payload)
+        items = split_batch(payload)
         if items is None:
             return REJECT("not a batch of transactions")
         by_hash = dict(zip(map(keccak256, items), items, strict=True))
@@ -431,49 +423,3 @@ def _read(items: Mapping[Hash32, bytes]) -> list[Transaction | InvalidTransactio
         except InvalidTransaction as invalid:
             read.append(invalid)
     return read
-
-
-_pack: Final[Callable[[list[bytes]], bytes]] = msgpack.Packer().pack
-"""Not ``packb``, which allocates a large buffer for each call."""
-
-
-def _batches(items: Iterable[bytes]) -> list[bytes]:
-    batches: list[bytes] = []
-    gathered: list[bytes] = []
-    size = 0
-    for item in items:
-        if gathered and (size + len(item) > BATCH_BYTES or len(gathered) >= BATCH_ITEMS_MAX):
-            batches.append(_pack(gathered))
-            gathered, size = [], 0
-        gathered.append(item)
-        size += len(item) + 5
-    if gathered:
-        batches.append(_pack(gathered))
-    return batches
-
-
-def _split_batch(payload: bytes) -> list[bytes] | None:
-    if len(payload) > BATCH_BYTES_MAX:
-        return None
-    try:
-        items: Any = msgpack.unpackb(
-            payload,
-            raw=True,
-            max_array_len=BATCH_ITEMS_MAX,
-            max_bin_len=BATCH_BYTES_MAX,
-            max_str_len=0,
-            max_map_len=0,
-            max_ext_len=0,
-        )
-    except (ValueError, msgpack.UnpackException):
-        return None
-    if type(items) is not list or not items or not all(type(item) is bytes and item for item in items):
-        return None
-    return items
-
-
-def _split_hashes(payload: bytes, count_max: int) -> list[Hash32] | None:
-    count, rest = divmod(len(payload), 32)
-    if rest or not 0 < count <= count_max:
-        return None
-    return [tx_hash for (tx_hash,) in struct.iter_unpack("32s", payload)]

@@ -13,7 +13,7 @@ from evmesh.network.simulator.simulation import Simulation
 from evmesh.network.wallet import Fees, build
 from evmesh.node.chain.feed import NewHead
 from evmesh.node.primitives.scalars import GWEI
-from evmesh.node.protocols.transactions import BATCH
+from evmesh.node.protocols.transaction_messages import BATCH
 from evmesh.node.types.transactions import Transaction
 
 SOMEBODY = "0x" + "ab" * 20

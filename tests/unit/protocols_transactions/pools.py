@@ -8,7 +8,8 @@ import msgpack
 
 from evmesh.node.p2p.identity import NodeId
 from evmesh.node.p2p.verdict import VerdictKind
-from evmesh.node.protocols.transactions import BATCH, TransactionExchange
+from evmesh.node.protocols.transaction_messages import BATCH
+from evmesh.node.protocols.transactions import TransactionExchange
 from evmesh.node.runtime.task_scope import TaskScope
 from evmesh.node.txpool.pool import TxPool
 from evmesh.node.types.transactions import Transaction

@@ -9,7 +9,7 @@ import pytest
 
 from evmesh.network.load.constant_blobs import constant_sidecar, hashes_of
 from evmesh.node.p2p.verdict import VerdictKind
-from evmesh.node.protocols.transactions import BLOBS, HASHES, WANTED
+from evmesh.node.protocols.transaction_messages import BLOBS, HASHES, WANTED
 from evmesh.node.types.blobs import Sidecar, encode_wrapped
 from evmesh.node.types.transactions import BLOB, Transaction
 from tests.unit.execution.world import transaction

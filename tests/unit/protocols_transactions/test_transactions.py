@@ -18,7 +18,7 @@ from evmesh.network.wallet import build
 from evmesh.node.chain.feed import NewHead
 from evmesh.node.p2p.verdict import VerdictKind
 from evmesh.node.protocols import transactions
-from evmesh.node.protocols.transactions import BATCH, HASHES, WANTED
+from evmesh.node.protocols.transaction_messages import BATCH, HASHES, WANTED
 from evmesh.node.types.transactions import Transaction
 from tests.unit.execution.world import transaction
 from tests.unit.protocols_transactions.pools import Pools
