@@ -356,6 +356,7 @@ class Node:
                 transactions_undone=sum(block.transaction_count for block in news.removed),
             )
         follow_head(self.pool, self.chain, news)
+        self._transactions.on_new_head(news.header)
         if news.returned and self._journal is not None:
             self._journal.forget()
 

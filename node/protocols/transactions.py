@@ -4,6 +4,7 @@
     from a peer    ──25 ms──▶ hash announced to peers that the sender does not reach
                    ──1 s────▶ hash announced to the others, in case a message was lost, unless the link is congested
     new peer       ─────────▶ all hashes of the pool announced to it
+    new block      ─────────▶ if it has room left, those that waited before the previous block are announced again
 
 A node fetches an announced transaction that it does not have from the first peer that announced it, and then from the
 next ones. If all nodes are connected, each transaction is sent once over each connection. All messages are direct
@@ -17,6 +18,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterable, Mapping
+from itertools import chain, islice
 from typing import Final
 
 from evmesh.node.chain.block_work import BlockWork
@@ -47,7 +49,8 @@ from evmesh.node.telemetry.logs import Log
 from evmesh.node.txpool.pool import TxPool
 from evmesh.node.txpool.rejection import PoolCode, PoolRejected
 from evmesh.node.types.blobs import InvalidSidecar, Sidecar, decode_wrapped, encode_wrapped
-from evmesh.node.types.invalid import InvalidTransaction
+from evmesh.node.types.blocks import Header
+from evmesh.node.types.invalid import InvalidTransaction, TransactionReason
 from evmesh.node.types.transactions import BLOB, Transaction, decode
 
 WINDOW_MS: Final = 25
@@ -64,7 +67,10 @@ HURRIED_LATE_MS: Final = 100
 """In place of BETWEEN_MS and LATE_MS, if a block can come at any time: clients may be waiting for it."""
 REPEAT_MS: Final = 10_000
 REPEAT_MAX: Final = 512
-"""So many of the oldest transactions in the pool are announced again and again, in case a message was lost."""
+"""So many transactions of the pool, the best first, are announced again and again, in case a message was lost."""
+OVERDUE_MS: Final = 500
+"""The least time between two searches for overdue transactions. Blocks can come much faster."""
+OVERDUE_MAX: Final = 2048
 SEEN_MAX: Final = 16_384
 SEEN_MS: Final = 30_000
 """A known hash is not fetched again for this time, even if a block has removed the transaction from the pool."""
@@ -129,16 +135,19 @@ class TransactionExchange:
         self._peers: dict[NodeId, _PeerState] = {}
         self._missing = FetchTable(FETCHES)
         self._seen: BoundedCache[Hash32, int] = BoundedCache(SEEN_MAX)  # hash -> when
-        self._no_room: BoundedCache[Hash32, int] = BoundedCache(SEEN_MAX)  # hash -> when the full pool refused it
+        self._no_room: BoundedCache[Hash32, int] = BoundedCache(SEEN_MAX)  # hash -> when it was refused or evicted
         self._blobs_sent: BoundedCache[tuple[NodeId, Hash32], int] = BoundedCache(SEEN_MAX)
         """When this node sent a peer these blobs. Kept after the session, because large blobs can have ended it."""
         self._added: list[Hash32] = []  # since the last late announcements
+        self._waited: list[Hash32] = []  # the pool at the last search for overdue transactions
+        self._searched_ms = runtime.clock.monotonic_ms() - OVERDUE_MS
         self._outgoing: dict[Hash32, Transaction] = {}
         self._outgoing_bytes = 0
         self._from_peer = False  # whether the transaction that is being added has come from a peer
         self._work = asyncio.Event()
         self._full = asyncio.Event()
         pool.on_added.append(self._on_added)
+        pool.on_evicted.append(self._wait_for_room)
         switch.on_peer_up(self._on_peer_up)
         switch.on_peer_down(self._on_peer_down)
         switch.gossip.subscribe(BATCH, self._on_batch)
@@ -160,6 +169,30 @@ class TransactionExchange:
             peer.known = BoundedCache(KNOWN_PER_PEER_MAX)
 
     # --- what happens here ---
+
+    def on_new_head(self, header: Header) -> None:
+        """Announce transactions that have missed a block with room. Its proposer has refused, evicted or lost them."""
+        now_ms = self._runtime.clock.monotonic_ms()
+        if not self._peers or now_ms < self._searched_ms + OVERDUE_MS:
+            return
+        self._searched_ms = now_ms
+        waited = set(self._pool.known(self._waited))
+        self._waited = [tx.hash for tx in self._pool.transactions()]
+        if waited and 2 * header.gas_used < header.gas_limit:
+            # in the order of a block, so that a sender's next nonce comes first
+            overdue = (tx.hash for tx in self._pool.candidates() if tx.hash in waited)
+            self._announce_again(list(islice(overdue, OVERDUE_MAX)))
+
+    def _on_refused(self, tx: Transaction, code: PoolCode | TransactionReason) -> None:
+        """If only a limit of the pool has refused the transaction, let a later announcement fetch it again."""
+        if code is PoolCode.ACCOUNT_LIMIT:
+            self._seen.drop(tx.hash)
+        elif code in _NO_ROOM and self._pool.is_half_full:  # else its tip is below the minimum
+            self._wait_for_room(tx)
+
+    def _wait_for_room(self, tx: Transaction) -> None:
+        self._seen.drop(tx.hash)
+        self._no_room.put(tx.hash, self._runtime.clock.monotonic_ms())
 
     def _on_added(self, tx: Transaction, local: bool) -> None:
         if self._from_peer or not self._peers:  # a new peer is told of the whole pool
@@ -200,7 +233,7 @@ class TransactionExchange:
         now_ms = self._runtime.clock.monotonic_ms()
         unknown = _not_since(self._seen, now_ms - self._seen_kept_ms, self._pool.unknown(hashes))
         if self._no_room and self._pool.is_half_full:
-            # peers announce refused transactions twice a second; fetching them each time would leave no time for blocks
+            # peers announce refused transactions often; fetching them each time would leave no time for blocks
             return _not_since(self._no_room, now_ms - SEEN_MS, unknown)
         return unknown
 
@@ -251,14 +284,17 @@ class TransactionExchange:
         for start in range(0, len(fresh), HASHES_MAX):
             self._switch.send(node_id, HASHES, b"".join(fresh[start : start + HASHES_MAX]))
 
+    def _announce_again(self, hashes: list[Hash32]) -> None:
+        for node_id, peer in self._peers.items():
+            if not self._switch.is_congested(node_id):
+                self._announce(node_id, peer, hashes)
+
     async def _repair_loop(self) -> None:
         while True:
             late, self._added = self._added, []
             await asyncio.sleep((HURRIED_LATE_MS if self.block_due_ms() is None else LATE_MS) / 1000)
             if late := self._pool.known(late):
-                for node_id, peer in self._peers.items():
-                    if not self._switch.is_congested(node_id):
-                        self._announce(node_id, peer, late)
+                self._announce_again(late)
             self._missing.overdue(self._runtime.clock.monotonic_ms())
             for node_id in self._missing.waiting():
                 self._ask(node_id)
@@ -266,9 +302,10 @@ class TransactionExchange:
     async def _repeat_loop(self) -> None:
         while True:
             await asyncio.sleep(self._repeat_ms / 1000)
-            oldest = [tx.hash for tx in self._pool.transactions()[:REPEAT_MAX]]
+            best = chain(islice(self._pool.candidates(), REPEAT_MAX), self._pool.transactions()[:REPEAT_MAX])
+            hashes = list(dict.fromkeys(tx.hash for tx in best))[:REPEAT_MAX]
             for node_id, peer in self._peers.items():
-                self._announce(node_id, peer, oldest)
+                self._announce(node_id, peer, hashes)
 
     def _ask(self, node_id: NodeId) -> None:
         while hashes := self._missing.ask(node_id, self._runtime.clock.monotonic_ms(), WANTED_MAX):
@@ -386,8 +423,8 @@ class TransactionExchange:
                     verdicts.append(REJECT(f"transaction 0x{tx.hash.hex()}: {problem.message}"))
                 else:
                     self._log.debug("transaction not taken", hash=tx.hash, peer=short(node_id), why=str(problem))
-                if self._decided is not None and isinstance(problem, PoolRejected) and problem.code in _NO_ROOM:
-                    self._no_room.put(tx.hash, self._runtime.clock.monotonic_ms())
+                if isinstance(problem, PoolRejected):
+                    self._on_refused(tx, problem.code)
             finally:
                 self._from_peer = False
         if added:

@@ -87,6 +87,8 @@ class TxPool:
         self._authorizations = WaitingAuthorizations()
         self.on_added: list[Callable[[Transaction, bool], object]] = []
         """Called with each transaction that was added, and whether it is local."""
+        self.on_evicted: list[Callable[[Transaction], object]] = []
+        """Called with each transaction that had to make room for another."""
 
     # --- reads ---
 
@@ -302,6 +304,8 @@ class TxPool:
             raise PoolRejected(PoolCode.POOL_FULL, "txpool is full")
         for victim in victims:
             self._drop(victim)
+            for listener in self.on_evicted:
+                listener(victim.tx)
 
     def _current_key(self, entry: PooledTransaction) -> EvictionKey | None:
         if entry.tx.hash not in self._by_hash:

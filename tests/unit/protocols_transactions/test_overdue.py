@@ -1,0 +1,120 @@
+"""Transactions that the proposer could not take at first get into blocks, although their node has no vote."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+import pytest
+
+from evmesh.network.simulator.blueprint import make_blueprint
+from evmesh.network.simulator.simulation import Simulation
+from evmesh.network.wallet import Fees, build
+from evmesh.node.primitives.scalars import GWEI
+from evmesh.node.protocols import transactions
+from evmesh.node.protocols.transaction_messages import HASHES
+from evmesh.node.types.transactions import Transaction
+from tests.unit.execution.world import transaction
+from tests.unit.protocols_transactions.pools import Pools
+
+VALIDATOR, FOLLOWER = "n0", "n1"
+
+
+@pytest.fixture(params=["bft", "pos"])
+def network(request: pytest.FixtureRequest) -> Iterator[Simulation]:
+    with Simulation(3, blueprint=make_blueprint(3, nodes=2, weights=[1, 0], engine=request.param)) as made:
+        made.start()
+        assert made.run_until_height(2)
+        yield made
+
+
+def limit(pool, **limits: int) -> None:
+    pool._config = replace(pool._config, **limits)
+
+
+def send(network: Simulation, node: str, sender: int, nonces: range, tip: int = 1) -> list[Transaction]:
+    account, chain_id = network.blueprint.accounts[sender], network.blueprint.genesis.chain_id
+    txs = [build(account, chain_id, nonce, Fees(100 * GWEI, tip * GWEI), 21_000, bytes(20), 1) for nonce in nonces]
+    for tx in txs:
+        network.submit(node, tx)
+        network.run_for(1)  # else they arrive in a random order
+    network.run_for(200)
+    return txs
+
+
+def included_soon(network: Simulation, txs: list[Transaction]) -> bool:
+    return network.run_until(lambda: all(network.is_included(tx.hash) for tx in txs), 5000)
+
+
+def test_those_for_which_the_pool_had_no_room(network: Simulation) -> None:
+    limit(network.nodes[VALIDATOR].pool, slots_max=10)
+    first = send(network, VALIDATOR, 0, range(10))
+    assert included_soon(network, first + send(network, FOLLOWER, 1, range(20)))
+
+
+def test_those_that_better_ones_have_evicted(network: Simulation) -> None:
+    limit(network.nodes[VALIDATOR].pool, slots_max=10)
+    evicted = send(network, FOLLOWER, 0, range(10))
+    better = send(network, VALIDATOR, 1, range(10), tip=2)
+    assert not network.nodes[VALIDATOR].pool.known(tx.hash for tx in evicted)
+    assert included_soon(network, better + evicted)
+
+
+def test_those_behind_a_gap_that_was_filled_later(network: Simulation) -> None:
+    limit(network.nodes[VALIDATOR].pool, sender_gapped_max=4)
+    later = send(network, FOLLOWER, 0, range(1, 20))
+    network.run_for(3000)
+    assert included_soon(network, later + send(network, FOLLOWER, 0, range(1)))
+
+
+def test_a_pool_that_stays_full_does_not_fetch_them_again_for_each_block(network: Simulation, monkeypatch) -> None:
+    pool, tries = network.nodes[VALIDATOR].pool, []
+    limit(pool, slots_max=10)
+    send(network, VALIDATOR, 0, range(1, 11))  # they never leave, and local ones are not evicted
+    add = pool.add
+    monkeypatch.setattr(pool, "add", lambda tx, *more: tries.append(tx) or add(tx, *more))
+    refused = send(network, FOLLOWER, 1, range(1))
+    network.run_for(transactions.SEEN_MS - 1000)
+    assert tries == refused
+
+
+def test_a_tip_below_the_minimum_is_not_fetched_again_for_each_block(network: Simulation, monkeypatch) -> None:
+    pool, tries = network.nodes[VALIDATOR].pool, []
+    limit(pool, tip_min=2 * GWEI)
+    add = pool.add
+    monkeypatch.setattr(pool, "add", lambda tx, *more: tries.append(tx) or add(tx, *more))
+    refused = send(network, FOLLOWER, 1, range(1))
+    network.run_for(transactions.SEEN_MS - 1000)
+    assert tries == refused
+
+
+@pytest.mark.parametrize(("share", "announced"), [(0.4, True), (0.6, False)])
+def test_only_a_block_with_room_shows_that_a_transaction_is_overdue(pools: Pools, share, announced) -> None:
+    pools.mesh("a", "b")
+    old, queued, new = transaction(0), transaction(1, nonce=5), transaction(2)
+    head = replace(pools.chain.head, gas_used=int(share * pools.chain.head.gas_limit))
+
+    async def block() -> list[bytes]:
+        pools.sent.clear()
+        pools.exchanges["a"].on_new_head(head)
+        return [payload for _, _, topic, payload in pools.sent if topic == HASHES]
+
+    pools.hand_in("a", old, queued)
+    assert pools.world.do("a", block()) == []
+    assert pools.world.do("a", block()) == [], "blocks in quick succession count as one"
+    pools.world.wait(1000)
+    pools.hand_in("a", new)
+    assert pools.world.do("a", block()) == ([old.hash] if announced else [])
+
+
+def test_old_transactions_behind_gaps_do_not_crowd_out_the_repeated_announcement(pools: Pools, monkeypatch) -> None:
+    """Without blocks, as on a development chain whose leader lacks the only executable transaction."""
+    monkeypatch.setattr(transactions, "REPEAT_MAX", 4)
+    pools.decided = {"a": 0, "b": 0}
+    pools.mesh("a", "b")
+    tx = transaction(1)
+    pools.hand_in("a", *(transaction(0, nonce=nonce) for nonce in range(1, 5)), tx)
+    pools.world.wait(1000)
+    assert pools.all_have(tx)
+    pools.pools["b"].drop(tx.hash)
+    pools.world.until(lambda: pools.all_have(tx), 1000)
