@@ -3,6 +3,8 @@
 The engine's own registry gives the base image, or BASE_IMAGE names one that is there.
 """
 
+import ipaddress
+import json
 import os
 import shutil
 import subprocess
@@ -196,7 +198,9 @@ def test_a_network_for_programs():
 @pytest.fixture
 def other_chain(start_network):
     """Of this machine, at an address that containers reach too: a token, of which account 1 has 500."""
-    here = docker("network", "inspect", "bridge", "-f", "{{(index .IPAM.Config 0).Gateway}}")
+    bridge = json.loads(docker("network", "inspect", "bridge", "-f", "{{json (index .IPAM.Config 0)}}"))
+    # an engine that runs for the first time names no gateway, and uses the first address
+    here = bridge.get("Gateway") or str(ipaddress.ip_network(bridge["Subnet"])[1])
     net = start_network(nodes=1, consensus="instant", chain_id=4711, host=here)
     net.token = net.deploy("DemoToken", 1000)
     net.wait_included(net.token.send("transfer", net.accounts[1].address, 500))
