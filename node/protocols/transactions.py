@@ -30,6 +30,7 @@ from evmesh.node.p2p.switch import Switch
 from evmesh.node.p2p.verdict import ACCEPT, IGNORE, REJECT, Verdict
 from evmesh.node.primitives.bounded_cache import BoundedCache
 from evmesh.node.primitives.scalars import Hash32
+from evmesh.node.protocols.seen_transactions import SEEN_MAX, SEEN_MS, SeenTransactions
 from evmesh.node.protocols.transaction_messages import (
     BATCH,
     BATCH_BYTES,
@@ -47,10 +48,10 @@ from evmesh.node.runtime.task_scope import TaskScope
 from evmesh.node.state.pinned import NotHere
 from evmesh.node.telemetry.logs import Log
 from evmesh.node.txpool.pool import TxPool
-from evmesh.node.txpool.rejection import PoolCode, PoolRejected
+from evmesh.node.txpool.rejection import PoolRejected
 from evmesh.node.types.blobs import InvalidSidecar, Sidecar, decode_wrapped, encode_wrapped
 from evmesh.node.types.blocks import Header
-from evmesh.node.types.invalid import InvalidTransaction, TransactionReason
+from evmesh.node.types.invalid import InvalidTransaction
 from evmesh.node.types.transactions import BLOB, Transaction, decode
 
 WINDOW_MS: Final = 25
@@ -71,9 +72,6 @@ REPEAT_MAX: Final = 512
 OVERDUE_MS: Final = 500
 """The least time between two searches for overdue transactions. Blocks can come much faster."""
 OVERDUE_MAX: Final = 2048
-SEEN_MAX: Final = 16_384
-SEEN_MS: Final = 30_000
-"""A known hash is not fetched again for this time, even if a block has removed the transaction from the pool."""
 KNOWN_PER_PEER_MAX: Final = 4096
 ASKED_PER_PEER_MAX: Final = 2048
 OUTGOING_MAX: Final = 16_384
@@ -87,7 +85,6 @@ SERVED_BYTES: Final = Rate(4 * 1024 * 1024, 16 * 1024 * 1024)
 NOTED: Final = IGNORE("")
 """Neither changes the score nor is logged."""
 _HAS_ITS_SHARE: Final = IGNORE("it has fetched its share for now")
-_NO_ROOM: Final = (PoolCode.POOL_FULL, PoolCode.UNDERPRICED)
 
 
 class _PeerState:
@@ -125,7 +122,8 @@ class TransactionExchange:
         self._block_work = block_work or BlockWork()
         self._undone_by = 0
         self._window_ms = 0 if on_demand else WINDOW_MS
-        self._repeat_ms, self._seen_kept_ms = (500, 0) if on_demand else (REPEAT_MS, SEEN_MS)
+        self._repeat_ms = 500 if on_demand else REPEAT_MS
+        self._seen = SeenTransactions(pool, runtime.clock, 0 if on_demand else SEEN_MS)
         self.block_due_ms: Callable[[], int | None] = lambda: None if on_demand else 0
         """When the next block is due, on the monotonic clock. None: at any time, so that transactions must hurry."""
         self._pool = pool
@@ -134,8 +132,6 @@ class TransactionExchange:
         self._log = log
         self._peers: dict[NodeId, _PeerState] = {}
         self._missing = FetchTable(FETCHES)
-        self._seen: BoundedCache[Hash32, int] = BoundedCache(SEEN_MAX)  # hash -> when
-        self._no_room: BoundedCache[Hash32, int] = BoundedCache(SEEN_MAX)  # hash -> when it was refused or evicted
         self._blobs_sent: BoundedCache[tuple[NodeId, Hash32], int] = BoundedCache(SEEN_MAX)
         """When this node sent a peer these blobs. Kept after the session, because large blobs can have ended it."""
         self._added: list[Hash32] = []  # since the last late announcements
@@ -147,7 +143,6 @@ class TransactionExchange:
         self._work = asyncio.Event()
         self._full = asyncio.Event()
         pool.on_added.append(self._on_added)
-        pool.on_evicted.append(self._wait_for_room)
         switch.on_peer_up(self._on_peer_up)
         switch.on_peer_down(self._on_peer_down)
         switch.gossip.subscribe(BATCH, self._on_batch)
@@ -171,7 +166,12 @@ class TransactionExchange:
     # --- what happens here ---
 
     def on_new_head(self, header: Header) -> None:
-        """Announce transactions that have missed a block with room. Its proposer has refused, evicted or lost them."""
+        """Give refused transactions another chance, and announce those that the block has left out."""
+        self._seen.on_new_head()
+        self._announce_overdue(header)
+
+    def _announce_overdue(self, header: Header) -> None:
+        """If a block with room lacks transactions, its proposer has refused, evicted or lost them."""
         now_ms = self._runtime.clock.monotonic_ms()
         if not self._peers or now_ms < self._searched_ms + OVERDUE_MS:
             return
@@ -183,23 +183,12 @@ class TransactionExchange:
             overdue = (tx.hash for tx in self._pool.candidates() if tx.hash in waited)
             self._announce_again(list(islice(overdue, OVERDUE_MAX)))
 
-    def _on_refused(self, tx: Transaction, code: PoolCode | TransactionReason) -> None:
-        """If only a limit of the pool has refused the transaction, let a later announcement fetch it again."""
-        if code is PoolCode.ACCOUNT_LIMIT:
-            self._seen.drop(tx.hash)
-        elif code in _NO_ROOM and self._pool.is_half_full:  # else its tip is below the minimum
-            self._wait_for_room(tx)
-
-    def _wait_for_room(self, tx: Transaction) -> None:
-        self._seen.drop(tx.hash)
-        self._no_room.put(tx.hash, self._runtime.clock.monotonic_ms())
-
     def _on_added(self, tx: Transaction, local: bool) -> None:
         if self._from_peer or not self._peers:  # a new peer is told of the whole pool
             return
         tx_hash = tx.hash
         self._missing.got(tx_hash)
-        self._seen.put(tx_hash, self._runtime.clock.monotonic_ms())
+        self._seen.add(tx_hash)
         if not local or tx.type == BLOB:
             self._plan_announcements([tx_hash], self._peers.values())
         elif len(self._outgoing) < OUTGOING_MAX:  # if there are more, the repeated announcements are enough
@@ -227,15 +216,6 @@ class TransactionExchange:
     def _on_peer_down(self, node_id: NodeId) -> None:
         self._peers.pop(node_id, None)
         self._missing.drop_peer(node_id)
-
-    def _unknown(self, hashes: Iterable[Hash32]) -> list[Hash32]:
-        """Those that are not in the pool, and were not seen or refused for lack of room recently."""
-        now_ms = self._runtime.clock.monotonic_ms()
-        unknown = _not_since(self._seen, now_ms - self._seen_kept_ms, self._pool.unknown(hashes))
-        if self._no_room and self._pool.is_half_full:
-            # peers announce refused transactions often; fetching them each time would leave no time for blocks
-            return _not_since(self._no_room, now_ms - SEEN_MS, unknown)
-        return unknown
 
     # --- sending ---
 
@@ -322,7 +302,7 @@ class TransactionExchange:
         if peer is None:
             return IGNORE("peer is gone")
         peer.known.put_all(dict.fromkeys(hashes, True))
-        for tx_hash in self._unknown(hashes):
+        for tx_hash in self._seen.unknown(hashes):
             self._missing.add(tx_hash, node_id)
         self._ask(node_id)
         return NOTED
@@ -342,7 +322,7 @@ class TransactionExchange:
             self._switch.send(node_id, BATCH, self._stamp() + batch)
         for tx in found:
             sidecar, sent_ms = self._pool.sidecar(tx.hash), self._blobs_sent.get((node_id, tx.hash))
-            if sidecar is None or (sent_ms is not None and now_ms - sent_ms < self._seen_kept_ms):
+            if sidecar is None or (sent_ms is not None and now_ms - sent_ms < self._seen.kept_ms):
                 continue
             message = encode_wrapped(tx.encode(), sidecar)
             if not peer.served.take(now_ms, len(message)):
@@ -358,7 +338,7 @@ class TransactionExchange:
         except InvalidSidecar as error:
             return REJECT(f"no blob transaction: {error}")
         tx_hash, peer = keccak256(raw), self._peers.get(node_id)
-        if peer is None or peer.asked.peek(tx_hash) is None or not self._unknown([tx_hash]):
+        if peer is None or peer.asked.peek(tx_hash) is None or not self._seen.unknown([tx_hash]):
             return IGNORE("nobody asked for it")
         peer.asked.drop(tx_hash)
         self._missing.got(tx_hash)
@@ -367,7 +347,7 @@ class TransactionExchange:
             return REJECT(f"no valid transaction: {tx}")
         if not await self._runtime.workers.run(sidecar.holds):
             return REJECT(f"transaction 0x{tx_hash.hex()}: the proofs of its blobs do not hold")
-        self._seen.put(tx_hash, self._runtime.clock.monotonic_ms())
+        self._seen.add(tx_hash)
         return _worst(self._add(node_id, [tx], sidecar))
 
     async def _on_batch(self, node_id: NodeId, payload: bytes) -> Verdict:
@@ -386,9 +366,9 @@ class TransactionExchange:
         peer = self._peers.get(node_id)
         if peer is not None:
             peer.known.put_all(dict.fromkeys(by_hash, True))
-        fresh = self._unknown(by_hash)
+        fresh = self._seen.unknown(by_hash)
         # all at once, so that none of them is fetched during a pause
-        self._seen.put_all(dict.fromkeys(fresh, self._runtime.clock.monotonic_ms()))
+        self._seen.add_all(fresh)
         verdicts: list[Verdict] = []
         undone_by = self._undone_by
         for start in range(0, len(fresh), ADDED_AT_ONCE_MAX):
@@ -424,7 +404,7 @@ class TransactionExchange:
                 else:
                     self._log.debug("transaction not taken", hash=tx.hash, peer=short(node_id), why=str(problem))
                 if isinstance(problem, PoolRejected):
-                    self._on_refused(tx, problem.code)
+                    self._seen.on_refused(tx, problem)
             finally:
                 self._from_peer = False
         if added:
@@ -435,12 +415,6 @@ class TransactionExchange:
             ]
             self._plan_announcements(added, unreached)
         return verdicts
-
-
-def _not_since(times: BoundedCache[Hash32, int], since_ms: int, hashes: Iterable[Hash32]) -> list[Hash32]:
-    """The hashes that ``times`` has not recorded after ``since_ms``."""
-    time_of = times.get
-    return [tx_hash for tx_hash in hashes if (time_ms := time_of(tx_hash)) is None or time_ms <= since_ms]
 
 
 def _worst(verdicts: list[Verdict]) -> Verdict:

@@ -73,6 +73,17 @@ def test_a_late_answer_with_blobs_is_checked_once(pools: Pools, monkeypatch: pyt
     assert (verdicts, checked) == ([VerdictKind.REJECT, VerdictKind.IGNORE], [1])
 
 
+def test_blobs_that_the_pool_refused_are_not_checked_again_after_a_block(pools: Pools) -> None:
+    pools.line("a", "b")
+    unpaid = blob_transaction(value=10**30)
+    pools.judge("b", "a", HASHES, unpaid.hash)
+    assert pools.judge("b", "a", BLOBS, encode_wrapped(unpaid.encode(), SIDECAR)) is VerdictKind.IGNORE
+    pools.exchanges["b"].on_new_head(pools.chain.head)
+    pools.sent.clear()
+    pools.judge("b", "a", HASHES, unpaid.hash)
+    assert all(topic != WANTED for _, _, topic, _ in pools.sent)
+
+
 def test_a_peer_gets_the_same_blobs_again_only_after_a_while(pools: Pools) -> None:
     pools.line("a", "b")
     tx = blob_transaction()

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
+import msgpack
 import pytest
 
 from evmesh.network.simulator.blueprint import make_blueprint
@@ -12,10 +13,12 @@ from evmesh.network.simulator.simulation import Simulation
 from evmesh.network.wallet import Fees, build
 from evmesh.node.primitives.scalars import GWEI
 from evmesh.node.protocols import transactions
-from evmesh.node.protocols.transaction_messages import HASHES
+from evmesh.node.protocols.seen_transactions import SEEN_MS
+from evmesh.node.protocols.transaction_messages import BATCH, HASHES
 from evmesh.node.types.transactions import Transaction
-from tests.unit.execution.world import transaction
+from tests.unit.execution.world import SENDERS, transaction
 from tests.unit.protocols_transactions.pools import Pools
+from tests.unit.txpool.pool_world import follow
 
 VALIDATOR, FOLLOWER = "n0", "n1"
 
@@ -46,6 +49,18 @@ def included_soon(network: Simulation, txs: list[Transaction]) -> bool:
     return network.run_until(lambda: all(network.is_included(tx.hash) for tx in txs), 5000)
 
 
+def new_head(pools: Pools, name: str, share: float = 0) -> list[bytes]:
+    """Tell a node of a block that is full to this share. Returns what the node announces."""
+    head = replace(pools.chain.head, gas_used=int(share * pools.chain.head.gas_limit))
+
+    async def tell() -> list[bytes]:
+        pools.sent.clear()
+        pools.exchanges[name].on_new_head(head)
+        return [payload for _, _, topic, payload in pools.sent if topic == HASHES]
+
+    return pools.world.do(name, tell())
+
+
 def test_those_for_which_the_pool_had_no_room(network: Simulation) -> None:
     limit(network.nodes[VALIDATOR].pool, slots_max=10)
     first = send(network, VALIDATOR, 0, range(10))
@@ -74,7 +89,7 @@ def test_a_pool_that_stays_full_does_not_fetch_them_again_for_each_block(network
     add = pool.add
     monkeypatch.setattr(pool, "add", lambda tx, *more: tries.append(tx) or add(tx, *more))
     refused = send(network, FOLLOWER, 1, range(1))
-    network.run_for(transactions.SEEN_MS - 1000)
+    network.run_for(SEEN_MS - 1000)
     assert tries == refused
 
 
@@ -84,27 +99,46 @@ def test_a_tip_below_the_minimum_is_not_fetched_again_for_each_block(network: Si
     add = pool.add
     monkeypatch.setattr(pool, "add", lambda tx, *more: tries.append(tx) or add(tx, *more))
     refused = send(network, FOLLOWER, 1, range(1))
-    network.run_for(transactions.SEEN_MS - 1000)
+    network.run_for(SEEN_MS - 1000)
     assert tries == refused
+
+
+def test_one_that_arrives_before_the_block_that_funds_its_sender(pools: Pools) -> None:
+    pools.mesh("a", "b")
+    funds = pools.chain.view().account(SENDERS[1]).balance
+    tx = transaction(1, value=funds + 1)
+    pools.chain.extend(transaction(0, to=SENDERS[1], value=funds // 2))
+    follow(pools.pools["a"], pools.chain)
+    pools.hand_in("a", tx)
+    pools.world.wait(100)
+    assert not pools.all_have(tx)
+    follow(pools.pools["b"], pools.chain)
+    new_head(pools, "b")
+    pools.world.until(lambda: pools.all_have(tx), 1000)
+
+
+def test_a_refused_transaction_is_checked_once_for_each_block(pools: Pools, monkeypatch) -> None:
+    pools.mesh("a", "b")
+    pool, tries, unpaid = pools.pools["a"], [], transaction(1, value=10**30)
+    add = pool.add
+    monkeypatch.setattr(pool, "add", lambda tx, *more: tries.append(tx) or add(tx, *more))
+    for blocks in (1, 2, 3):
+        for _ in range(3):
+            pools.judge("a", "b", BATCH, msgpack.packb([unpaid.encode()]))
+        assert len(tries) == blocks
+        new_head(pools, "a")
 
 
 @pytest.mark.parametrize(("share", "announced"), [(0.4, True), (0.6, False)])
 def test_only_a_block_with_room_shows_that_a_transaction_is_overdue(pools: Pools, share, announced) -> None:
     pools.mesh("a", "b")
     old, queued, new = transaction(0), transaction(1, nonce=5), transaction(2)
-    head = replace(pools.chain.head, gas_used=int(share * pools.chain.head.gas_limit))
-
-    async def block() -> list[bytes]:
-        pools.sent.clear()
-        pools.exchanges["a"].on_new_head(head)
-        return [payload for _, _, topic, payload in pools.sent if topic == HASHES]
-
     pools.hand_in("a", old, queued)
-    assert pools.world.do("a", block()) == []
-    assert pools.world.do("a", block()) == [], "blocks in quick succession count as one"
+    assert new_head(pools, "a", share) == []
+    assert new_head(pools, "a", share) == [], "blocks in quick succession count as one"
     pools.world.wait(1000)
     pools.hand_in("a", new)
-    assert pools.world.do("a", block()) == ([old.hash] if announced else [])
+    assert new_head(pools, "a", share) == ([old.hash] if announced else [])
 
 
 def test_old_transactions_behind_gaps_do_not_crowd_out_the_repeated_announcement(pools: Pools, monkeypatch) -> None:

@@ -18,6 +18,7 @@ from evmesh.network.wallet import build
 from evmesh.node.chain.feed import NewHead
 from evmesh.node.p2p.verdict import VerdictKind
 from evmesh.node.protocols import transactions
+from evmesh.node.protocols.seen_transactions import SEEN_MS
 from evmesh.node.protocols.transaction_messages import BATCH, HASHES, WANTED
 from evmesh.node.types.transactions import Transaction
 from tests.unit.execution.world import transaction
@@ -226,7 +227,7 @@ def test_a_dropped_transaction_is_repeated_and_comes_back(pools: Pools) -> None:
     pools.hand_in("a", tx)
     pools.world.until(lambda: pools.all_have(tx), 200)
     pools.pools["b"]._drop(pools.pools["b"]._by_hash[tx.hash])
-    pools.world.wait(transactions.SEEN_MS + 2 * transactions.REPEAT_MS)
+    pools.world.wait(SEEN_MS + 2 * transactions.REPEAT_MS)
     assert pools.all_have(tx)
 
 
@@ -249,7 +250,7 @@ def test_with_blocks_on_demand_what_was_refused_or_dropped_comes_again_at_once(p
     assert pools.all_have(tx)
 
 
-@pytest.mark.parametrize(("slots", "wait_ms"), [(5, 600), (3, transactions.SEEN_MS)])
+@pytest.mark.parametrize(("slots", "wait_ms"), [(5, 600), (3, SEEN_MS)])
 def test_with_blocks_on_demand_a_full_pool_waits_before_it_fetches_again(pools: Pools, slots, wait_ms) -> None:
     pools.decided = {"a": 0, "b": 0}
     pools.mesh("a", "b")
