@@ -241,7 +241,7 @@ class TransactionExchange:
             self._push()
             for node_id, peer in self._peers.items():
                 if peer.soon:
-                    self._announce(node_id, peer, peer.soon)
+                    self._announce(node_id, peer.known.unknown(self._pool.known(peer.soon)))
                     peer.soon = {}
 
     def _push(self) -> None:
@@ -259,22 +259,24 @@ class TransactionExchange:
     def _stamp(self) -> bytes:
         return b"" if self._decided is None else self._decided().to_bytes(STAMP_BYTES, "big")
 
-    def _announce(self, node_id: NodeId, peer: _PeerState, hashes: Iterable[Hash32]) -> None:
-        fresh = peer.known.unknown(self._pool.known(hashes))
-        for start in range(0, len(fresh), HASHES_MAX):
-            self._switch.send(node_id, HASHES, b"".join(fresh[start : start + HASHES_MAX]))
+    def _announce(self, node_id: NodeId, hashes: list[Hash32]) -> None:
+        for start in range(0, len(hashes), HASHES_MAX):
+            self._switch.send(node_id, HASHES, b"".join(hashes[start : start + HASHES_MAX]))
 
     def _announce_again(self, hashes: list[Hash32]) -> None:
-        for node_id, peer in self._peers.items():
+        """Also to peers that had these transactions: they may have evicted them since."""
+        for node_id in self._peers:
             if not self._switch.is_congested(node_id):
-                self._announce(node_id, peer, hashes)
+                self._announce(node_id, hashes)
 
     async def _repair_loop(self) -> None:
         while True:
             late, self._added = self._added, []
             await asyncio.sleep((HURRIED_LATE_MS if self.block_due_ms() is None else LATE_MS) / 1000)
             if late := self._pool.known(late):
-                self._announce_again(late)
+                for node_id, peer in self._peers.items():
+                    if not self._switch.is_congested(node_id):
+                        self._announce(node_id, peer.known.unknown(late))
             self._missing.overdue(self._runtime.clock.monotonic_ms())
             for node_id in self._missing.waiting():
                 self._ask(node_id)
@@ -283,9 +285,7 @@ class TransactionExchange:
         while True:
             await asyncio.sleep(self._repeat_ms / 1000)
             best = chain(islice(self._pool.candidates(), REPEAT_MAX), self._pool.transactions()[:REPEAT_MAX])
-            hashes = list(dict.fromkeys(tx.hash for tx in best))[:REPEAT_MAX]
-            for node_id, peer in self._peers.items():
-                self._announce(node_id, peer, hashes)
+            self._announce_again(list(dict.fromkeys(tx.hash for tx in best))[:REPEAT_MAX])
 
     def _ask(self, node_id: NodeId) -> None:
         while hashes := self._missing.ask(node_id, self._runtime.clock.monotonic_ms(), WANTED_MAX):

@@ -141,6 +141,21 @@ def test_only_a_block_with_room_shows_that_a_transaction_is_overdue(pools: Pools
     assert new_head(pools, "a", share) == ([old.hash] if announced else [])
 
 
+@pytest.mark.parametrize("blocks", [True, False])
+def test_a_peer_that_once_had_it_hears_of_it_again(pools: Pools, blocks: bool) -> None:
+    pools.mesh("a", "b")
+    tx = transaction(0)
+    pools.hand_in("b", tx)
+    pools.world.until(lambda: pools.all_have(tx), 200)
+    pools.pools["b"].drop(tx.hash)
+    if blocks:
+        new_head(pools, "a")
+        pools.world.wait(1000)
+        assert new_head(pools, "a") == [tx.hash]
+    else:
+        pools.world.until(lambda: pools.all_have(tx), SEEN_MS + 2 * transactions.REPEAT_MS)
+
+
 def test_old_transactions_behind_gaps_do_not_crowd_out_the_repeated_announcement(pools: Pools, monkeypatch) -> None:
     """Without blocks, as on a development chain whose leader lacks the only executable transaction."""
     monkeypatch.setattr(transactions, "REPEAT_MAX", 4)
