@@ -68,7 +68,8 @@ def partition(run: RunDirectory, out: Output, groups: tuple[str, ...], one_way: 
     else:
         actions = partitions(sides)
     fault_hands.cut(run, actions, f"{actions[0].kind} {split}")
-    quorum = "" if one_way else quorum_words(run, [[*side, *bridges] for side in sides])
+    # a bridge passes votes and blocks on
+    quorum = "" if one_way else quorum_words(run, [run.node_names()] if bridges else sides)
     out.line(f"split: {split}" + (f"   {quorum}" if quorum else ""))
     out.document({"kind": actions[0].kind, "groups": sides, "bridge": list(bridges), "quorum": quorum or None})
 

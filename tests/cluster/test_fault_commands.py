@@ -57,7 +57,8 @@ def test_one_way_splits_and_bridges(cluster, load_on):
     with load_on(cluster, ("n0",), pause=0.05) as load:
         cluster.json("partition", "n3", "/", "n0,n1,n2", "--one-way")
         goes_on(cluster)
-        cluster.json("partition", "n0", "/", "n2,n3", "--bridge", "n1")
+        bridged = cluster.json("partition", "n0", "/", "n2,n3", "--bridge", "n1")
+        assert bridged["quorum"] == "quorum 3 of 4: {n0,n1,n2,n3} can go on finalizing"
         assert on(cluster) == ["bridge"]
         goes_on(cluster, ("n0", "n3"))
         cluster.json("heal")
