@@ -64,6 +64,7 @@ def _bft_sizes(engine: BftEngine) -> dict[str, tuple[int, int]]:
         "early messages of one peer": (max(early, default=0), EARLY_PER_PEER_MAX),
         "blocks decided ahead": (len(engine._decided_ahead), DECIDED_AHEAD_MAX),
         "heights of peers": (len(engine._exchange.peer_heights), PEERS_MAX),
+        "statuses of peers": (len(engine._exchange._answered), PEERS_MAX),
         "past heights": (len(engine._past), PAST_HEIGHTS_MAX),
         "pieces of evidence": (len(list(engine.evidence.known)), EVIDENCE_MAX),
     }

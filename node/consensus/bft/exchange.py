@@ -2,11 +2,18 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from evmesh.node.consensus.bft.early import PEERS_MAX
-from evmesh.node.consensus.bft.messages import Polka, Statement, Status
+from evmesh.node.consensus.bft.messages import Kind, Polka, Statement, Status
 from evmesh.node.consensus.bft.round_machine import RoundMachine, Step
 from evmesh.node.consensus.bft.triage import DECIDED_AHEAD_MAX
 from evmesh.node.consensus.engine import Effect, SendDecided, SendTo
+
+STUCK_AFTER: Final = 4
+"""A peer is stuck if it repeats its status after so many answers."""
+RELAYED_MAX: Final = 4
+"""Votes of any validator in one answer to a stuck peer. Without a quorum, all peers of all nodes are stuck."""
 
 
 class AnswerLimit:
@@ -36,6 +43,8 @@ class Exchange:
         self.peer_heights: dict[bytes, int] = {}
         self._gossip_ms = gossip_ms
         self._limit = AnswerLimit(gossip_ms)
+        self._answered: dict[bytes, tuple[Status, int]] = {}
+        """Each peer's last status at this node's height, and how many answers it has got for it."""
         self._quiet_until_ms = 0
         """Until then, peers may still be receiving or executing the newest proposal."""
         self._owes_status = False
@@ -48,6 +57,7 @@ class Exchange:
     def on_peer_down(self, peer: bytes) -> None:
         """Remove a peer that has disconnected."""
         self.peer_heights.pop(peer, None)
+        self._answered.pop(peer, None)
         self._limit.forget(peer)
 
     def has_peer_above(self, height: int) -> bool:
@@ -99,4 +109,18 @@ class Exchange:
             if status.step == Step.PROPOSE or round_number != status.round:
                 answers += [SendTo(peer, proposal) for proposal in machine.candidates.proposals(round_number)[:1]]
             answers += [SendTo(peer, own) for own in machine.signed_in(round_number) if isinstance(own, Statement)]
-        return answers
+        return answers + [SendTo(peer, vote) for vote in self._votes_if_stuck(peer, status, machine)]
+
+    def _votes_if_stuck(self, peer: bytes, status: Status, machine: RoundMachine) -> list[Statement]:
+        """Some of the counted votes, others each time. The peer may have no connection to their validators."""
+        last, answers = self._answered.get(peer, (status, 0))
+        answers = answers if last == status else 0
+        self._answered[peer] = (status, answers + 1)
+        if answers < STUCK_AFTER:
+            return []
+        # the votes that took this node to its round are in that round or the one before
+        rounds = [one for one in sorted({status.round, machine.round - 1, machine.round}) if one >= status.round]
+        kinds = (Kind.PREVOTE, Kind.PRECOMMIT)
+        votes = [vote for one in rounds for kind in kinds for vote in machine.votes.voters(kind, one)]
+        first = (answers - STUCK_AFTER) * RELAYED_MAX
+        return [votes[(first + index) % len(votes)] for index in range(min(RELAYED_MAX, len(votes)))]

@@ -5,6 +5,7 @@ import pytest
 
 from evmesh.node.consensus.bft.core import ROUNDS_AHEAD_MAX
 from evmesh.node.consensus.bft.early import EARLY_PER_PEER_MAX, EARLY_PROPOSALS_PER_PEER_MAX
+from evmesh.node.consensus.bft.exchange import RELAYED_MAX, STUCK_AFTER
 from evmesh.node.consensus.bft.messages import NONE, Decided, Evidence, Kind, Polka, Proposal, Statement, Status, decode
 from evmesh.node.consensus.bft.settings import BftSettings, Timeouts
 from evmesh.node.consensus.engine import LogRecord, PeerDown, PeerUp, Publish, SendDecided, TimerFired, TimerKey
@@ -132,6 +133,27 @@ def test_a_peer_at_the_same_height_gets_my_votes_the_proposal_and_a_newer_polka(
     bench.now_ms += 1000
     answers = _answers(bench, Status(1, 0, 2, 0))
     assert [type(answer) for answer in answers] == [Statement, Statement]
+
+
+def test_a_peer_that_is_stuck_gets_the_votes_of_others_a_few_at_a_time():
+    bench = Bench()
+    block = bench.block(b"b")
+    heard = [*bench.prevotes(0, block, (1, 2)), *bench.precommits(0, None, (1, 2, 3))]
+    bench.hear(*heard)
+    bench.fire("precommit", 0)
+    bench.hear(*bench.precommits(1, None, (1, 2, 3)))
+    bench.fire("precommit", 1)
+    assert bench.machine.round == 2
+
+    def of_others(status):
+        bench.now_ms += bench.settings.gossip_ms
+        votes = [answer for answer in _answers(bench, status) if isinstance(answer, Statement)]
+        return [vote for vote in votes if vote.validator != bench.machine.me]
+
+    answers = [of_others(Status(1, 0, 1, NONE)) for _ in range(STUCK_AFTER + 2)]
+    assert [len(votes) for votes in answers] == [0] * STUCK_AFTER + [RELAYED_MAX] * 2
+    assert {vote for votes in answers for vote in votes} == {*heard, *bench.precommits(1, None, (1, 2, 3))}
+    assert not of_others(Status(1, 0, 2, NONE)), "it has moved"
 
 
 def test_a_higher_peer_is_told_where_i_am():
