@@ -243,7 +243,7 @@ class Node:
             on_demand=self.ledger is not None,
         )
         if self.ledger is not None:
-            self._orders = OrderExchange(self.ledger.queue, self.switch)
+            self._orders = OrderExchange(self.ledger, self.switch)
         self.switch.requests.serve(DECIDED, Serving(self.decided).serve)
         # a codec of its own: sync checks certificates in a worker thread, the driver on the loop
         seals = bft_codec(domain, validators, self.decided)

@@ -194,6 +194,10 @@ class Ledger:
         settings = self.position.settings
         return None if settings.automine or settings.interval_ms is None else self._block_ms + settings.interval_ms
 
+    def has_executed(self, order_id: bytes) -> bool:
+        """Whether any decision has executed this order. The queue knows only those of the last decisions."""
+        return self._database.get(schema.order(order_id)) is not None
+
     def is_at_snapshot(self, number: int) -> bool:
         """Whether there is a snapshot with this number, and nothing has changed since."""
         then = replace(self.position, settings=replace(self.position.settings, snapshots=number))
@@ -360,6 +364,8 @@ class Ledger:
             position, outcome = taken.outcome.position, taken.outcome
             row = (taken.block.encode(), seals.get(head, b""), position.encode())
             outcome.batch.put(schema.decision(taken.block.number), rlp.encode_list(list(map(rlp.encode_bytes, row))))
+            for ordered in taken.content.orders:
+                outcome.batch.put(schema.order(ordered.id), b"")
             if outcome.first is not None and self._chain.header_by_hash(position.head) is None:
                 self._chain.add_first(outcome.first)
             block = self._chain.header_by_hash(position.head)

@@ -9,7 +9,8 @@ from __future__ import annotations
 import asyncio
 from typing import Final
 
-from evmesh.node.chain.order_queue import OrderQueue, first_that_fit
+from evmesh.node.chain.ledger import Ledger
+from evmesh.node.chain.order_queue import first_that_fit
 from evmesh.node.p2p.identity import NodeId
 from evmesh.node.p2p.switch import Switch
 from evmesh.node.p2p.verdict import ACCEPT, IGNORE, REJECT, Verdict
@@ -28,8 +29,9 @@ REPEAT_MAX: Final = 64
 class OrderExchange:
     """Keeps the queues of all nodes equal."""
 
-    def __init__(self, queue: OrderQueue, switch: Switch) -> None:
-        self._queue = queue
+    def __init__(self, ledger: Ledger, switch: Switch) -> None:
+        self._ledger = ledger
+        self._queue = ledger.queue
         self._switch = switch
         switch.gossip.subscribe(ORDERS, self._on_order)
 
@@ -65,4 +67,6 @@ class OrderExchange:
             ordered = decode_order(payload)
         except MalformedDecision as error:
             return REJECT(str(error))
+        if self._ledger.has_executed(ordered.id):  # a node that was cut off repeats it until it has caught up
+            return IGNORE("decided already")
         return ACCEPT if self._queue.add(ordered) else IGNORE("known, or decided already")

@@ -17,6 +17,7 @@
 | t | transaction hash | canonical block hash ‖ index, 4 bytes; may be missing for the blocks of the backlog |
 | B | block hash | development: state and header fields with which the next block starts, if users have changed them |
 | L | number, 8 bytes | development: a decision, with its seal and the position after it |
+| O | order id | development: empty: a decision has executed the order; missing for decisions of earlier versions |
 | S | number, 8 bytes | development: the position at a snapshot |
 | m | mark name | head, safe, finalized, genesis: block hash; schema version; state-from, blocks-from: lowest height |
 | w | sequence, 8 bytes | consensus log record |
@@ -50,6 +51,7 @@ CANONICAL: Final = b"N"
 TRANSACTION: Final = b"t"
 GROUND: Final = b"B"
 DECISION: Final = b"L"
+ORDER: Final = b"O"
 SNAPSHOT: Final = b"S"
 MARK: Final = b"m"
 CONSENSUS_LOG: Final = b"w"
@@ -67,7 +69,7 @@ def _by_number(prefix: bytes) -> Callable[[int], bytes]:
 trie_node, code = _by_hash(NODE), _by_hash(CODE)
 header, body, receipts, access_list = _by_hash(HEADER), _by_hash(BODY), _by_hash(RECEIPTS), _by_hash(ACCESS_LIST)
 seal, operations, ground, senders = _by_hash(SEAL), _by_hash(OPERATIONS), _by_hash(GROUND), _by_hash(SENDERS)
-transaction, offsets = _by_hash(TRANSACTION), _by_hash(OFFSETS)
+transaction, offsets, order = _by_hash(TRANSACTION), _by_hash(OFFSETS), _by_hash(ORDER)
 canonical, decision, snapshot = _by_number(CANONICAL), _by_number(DECISION), _by_number(SNAPSHOT)
 consensus_log, evidence = _by_number(CONSENSUS_LOG), _by_number(EVIDENCE)
 """Functions that make the keys in the table above."""

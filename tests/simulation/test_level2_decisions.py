@@ -11,6 +11,7 @@ from evmesh.network.faults.link_policy import LinkCondition
 from evmesh.network.simulator.blueprint import make_blueprint
 from evmesh.network.simulator.simulation import Simulation
 from evmesh.network.wallet import Fees, build
+from evmesh.node.chain import order_queue
 from evmesh.node.chain.feed import NewHead
 from evmesh.node.primitives.scalars import GWEI
 from evmesh.node.protocols.transaction_messages import BATCH
@@ -148,3 +149,24 @@ def test_work_that_a_decision_has_done_starts_no_further_one(at_intervals: Simul
     at_intervals.rpc("n0", "evm_mine")
     at_intervals.run_for(100)
     assert not node.driver.engine.machine.started
+
+
+def test_an_old_order_of_a_node_that_was_cut_off_is_not_executed_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The node repeats the order before it has caught up, and the others have made many decisions since."""
+    monkeypatch.setattr(order_queue, "DONE_KEPT", 4)
+    with Simulation(1, blueprint=make_blueprint(1, dev=True), links=LinkCondition(delay_ms=5)) as simulation:
+        simulation.start()
+        simulation.run_for(2_000)
+        simulation.begin("n0", simulation.ask("n0", "anvil_setBalance", SOMEBODY, "0x1"))
+        assert simulation.run_until(lambda: len(simulation.nodes["n3"].ledger.queue) == 1)
+        simulation.partition(["n3"], ["n0", "n1", "n2"])
+        simulation.run_for(9_000)
+        for balance in range(2, 10):
+            simulation.rpc("n0", "anvil_setBalance", SOMEBODY, hex(balance))
+        simulation.restart("n0")
+        for name in ("n0", "n1", "n2"):
+            simulation.world.policy.change(name, "n3", delay_ms=600)
+        simulation.heal()
+        simulation.run_for(15_000)
+        assert agree(simulation)
+        assert simulation.rpc("n0", "eth_getBalance", SOMEBODY, "latest") == "0x9"
