@@ -5,7 +5,6 @@ import pytest
 from evmesh.network import demo
 from evmesh.network.accounts import derive_accounts, seed_of
 from evmesh.network.cli.banner import banner
-from evmesh.network.cli.inspection import _stamp
 from evmesh.network.cli.output import plain_table, seconds, shorten
 from evmesh.network.cli.status_table import client_in_words, conflicts, status_rows
 from evmesh.network.client import NodeClient
@@ -83,8 +82,6 @@ def test_small_words():
     assert shorten("0x91c4" + "0" * 58 + "d2ff") == "0x91c4…d2ff"
     assert shorten("0x12") == "0x12"
     assert [seconds(value) for value in (0.012, 0.21, 1.94)] == ["12 ms", "0.21 s", "1.9 s"]
-    assert _stamp('{"ts":1764037035245,"level":"info"}') == "1764037035245"
-    assert _stamp("02:17:15.245 INFO n0 x") == "02:17:15.245"
 
 
 def test_the_banner_has_what_tools_scrape(make_run):

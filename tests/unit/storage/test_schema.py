@@ -24,6 +24,7 @@ KEYS = {
     "TRANSACTION": schema.transaction(HASH),
     "GROUND": schema.ground(HASH),
     "DECISION": schema.decision(2**64 - 1),
+    "ORDER": schema.order(HASH),
     "SNAPSHOT": schema.snapshot(2**64 - 1),
     "MARK": schema.mark("finalized"),
     "CONSENSUS_LOG": schema.consensus_log(2**64 - 1),
