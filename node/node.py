@@ -157,7 +157,7 @@ class Node:
         if self.ledger is not None:
             self.ledger.queue.on_added = self._on_order
             self.ledger.on_dropped = lambda order: self.pool.drop(order.hash if isinstance(order, Drop) else None)
-            self.ledger.on_undone = self._transactions.forget
+            self.ledger.on_undone = self._on_undone
         self._journal = (
             PoolJournal(pool_file, self.pool, self.chain, runtime.workers, log) if pool_file is not None else None
         )
@@ -357,7 +357,11 @@ class Node:
             )
         follow_head(self.pool, self.chain, news)
         self._transactions.on_new_head(news.header)
-        if news.returned and self._journal is not None:
+
+    def _on_undone(self) -> None:
+        """Users have reverted or dropped transactions. Neither a peer nor a restart may bring them back."""
+        self._transactions.forget()
+        if self._journal is not None:
             self._journal.forget()
 
     def _health(self) -> str | None:

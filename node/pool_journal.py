@@ -62,7 +62,7 @@ class PoolJournal:
         self._pool.on_added.append(self._note)
 
     def forget(self) -> None:
-        """Write down only what waits: users went back to an earlier point, where transactions since would fit again."""
+        """Keep only the waiting transactions. The pool would accept those that users have reverted or dropped."""
         if self._file.size:
             self._write(self._rewrite)
 

@@ -120,7 +120,7 @@ class TransactionExchange:
         on_demand = decided is not None
         self._decided = decided
         self._block_work = block_work or BlockWork()
-        self._undone_by = 0
+        self._undone_by = 0 if decided is None else decided()  # any decision before this start may have undone some
         self._window_ms = 0 if on_demand else WINDOW_MS
         self._repeat_ms = 500 if on_demand else REPEAT_MS
         self._seen = SeenTransactions(pool, runtime.clock, 0 if on_demand else SEEN_MS)

@@ -170,3 +170,19 @@ def test_an_old_order_of_a_node_that_was_cut_off_is_not_executed_again(monkeypat
         simulation.run_for(15_000)
         assert agree(simulation)
         assert simulation.rpc("n0", "eth_getBalance", SOMEBODY, "latest") == "0x9"
+
+
+@pytest.mark.parametrize("method", ["anvil_dropTransaction", "anvil_dropAllTransactions"])
+def test_a_dropped_transaction_stays_dropped_after_a_restart(method: str) -> None:
+    with Simulation(1, blueprint=make_blueprint(1, dev=True)) as simulation:
+        simulation.start()
+        simulation.run_for(2_000)
+        simulation.rpc("n0", "evm_setAutomine", False)
+        dropped = simulation.rpc("n0", "eth_sendRawTransaction", "0x" + payment(simulation, 0, 0).encode().hex())
+        simulation.rpc("n0", method, *([dropped] if method == "anvil_dropTransaction" else []))
+        kept = payment(simulation, 1, 0)
+        simulation.rpc("n0", "eth_sendRawTransaction", "0x" + kept.encode().hex())
+        simulation.restart("n0")
+        simulation.run_for(4_000)
+        for node in simulation.nodes.values():
+            assert [tx.hash for tx in node.pool.transactions()] == [kept.hash]

@@ -264,10 +264,13 @@ def test_with_blocks_on_demand_a_full_pool_waits_before_it_fetches_again(pools: 
     pools.world.until(lambda: pools.all_have(tx), wait_ms)
 
 
-def test_what_users_undid_does_not_come_back_from_a_node_that_is_behind(pools: Pools) -> None:
-    pools.decided = {"a": 7, "b": 8}
+@pytest.mark.parametrize("restarted", [False, True])
+def test_what_users_undid_does_not_come_back_from_a_node_that_is_behind(pools: Pools, restarted: bool) -> None:
+    pools.decided = {"a": 7, "b": 8 if restarted else 7}
     pools.mesh("a", "b")
-    pools.exchanges["b"].forget()
+    if not restarted:
+        pools.decided["b"] = 8
+        pools.exchanges["b"].forget()
     old, new = transfers(0, 1) + transfers(1, 1)
     pools.hand_in("a", old)
     pools.world.wait(1000)
