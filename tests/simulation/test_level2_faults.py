@@ -176,6 +176,7 @@ def test_wei_that_goes_where_no_account_is_known_is_missed(begun: Any) -> None:
 def test_a_pool_that_loses_transactions_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Traffic, "_repeat", lambda self: None)
     monkeypatch.setattr(TransactionExchange, "start", lambda self, scope: None)
+    monkeypatch.setattr(TransactionExchange, "on_new_head", lambda self, header: None)  # it announces, too
     crash = fault("crash", 2_500, 2_600)
     result = run(2, scenario("bft", crash, calm_ms=8_000, until_ms=40_000, rate=20))
     assert result.violation is not None
