@@ -10,24 +10,16 @@ from evmesh.node.primitives.scalars import Hash32
 from evmesh.node.runtime.clock import Clock
 from evmesh.node.txpool.pool import TxPool
 from evmesh.node.txpool.rejection import PoolCode, PoolRejected
-from evmesh.node.types.invalid import TransactionReason
-from evmesh.node.types.transactions import BLOB, Transaction
+from evmesh.node.types.transactions import Transaction
 
 SEEN_MAX: Final = 16_384
 SEEN_MS: Final = 30_000
 """A known hash is not fetched again for this time, even if a block has removed the transaction from the pool."""
 _NO_ROOM: Final = (PoolCode.POOL_FULL, PoolCode.UNDERPRICED)
-_FOR_NOW: Final = (
-    PoolCode.ACCOUNT_LIMIT,
-    PoolCode.DELEGATED_ACCOUNT_LIMIT,
-    PoolCode.AUTHORITY_RESERVED,
-    TransactionReason.INSUFFICIENT_ACCOUNT_FUNDS,
-)
-"""Reasons for a refusal that the next block can remove. The peer may have that block already."""
 
 
 class SeenTransactions:
-    """Hashes count as seen for ``kept_ms``. Those of refused and evicted transactions can end with the next block."""
+    """Hashes count as seen for ``kept_ms``. Those that found no room count for SEEN_MS while the pool is half full."""
 
     def __init__(self, pool: TxPool, clock: Clock, kept_ms: int) -> None:
         self.kept_ms = kept_ms
@@ -35,8 +27,7 @@ class SeenTransactions:
         self._clock = clock
         self._seen: BoundedCache[Hash32, int] = BoundedCache(SEEN_MAX)  # hash -> when
         self._no_room: BoundedCache[Hash32, int] = BoundedCache(SEEN_MAX)  # hash -> when it was refused or evicted
-        self._until_block: list[Hash32] = []
-        pool.on_evicted.append(self._wait_for_room)
+        pool.on_evicted.append(self._on_no_room)
 
     def add(self, tx_hash: Hash32) -> None:
         """Note that the node has seen a transaction now."""
@@ -47,7 +38,7 @@ class SeenTransactions:
         self._seen.put_all(dict.fromkeys(hashes, self._clock.monotonic_ms()))
 
     def unknown(self, hashes: Iterable[Hash32]) -> list[Hash32]:
-        """Those that are not in the pool, and are worth fetching and checking."""
+        """Those that are not in the pool, and were not seen lately."""
         now_ms = self._clock.monotonic_ms()
         unknown = _not_since(self._seen, now_ms - self.kept_ms, self._pool.unknown(hashes))
         if self._no_room and self._pool.is_half_full:
@@ -57,24 +48,11 @@ class SeenTransactions:
 
     def on_refused(self, tx: Transaction, refusal: PoolRejected) -> None:
         """The pool has refused a peer's transaction."""
-        if refusal.code in _FOR_NOW:
-            self._retry_after_block(tx)
-        elif refusal.code in _NO_ROOM and self._pool.is_half_full:  # in an emptier pool, its tip is below the minimum
-            self._wait_for_room(tx)
+        if refusal.code in _NO_ROOM:
+            self._on_no_room(tx)
 
-    def on_new_head(self) -> None:
-        """Give another chance to the transactions that were refused or evicted since the last block."""
-        for tx_hash in self._until_block:
-            self._seen.drop(tx_hash)
-        self._until_block.clear()
-
-    def _wait_for_room(self, tx: Transaction) -> None:
-        self._retry_after_block(tx)
+    def _on_no_room(self, tx: Transaction) -> None:
         self._no_room.put(tx.hash, self._clock.monotonic_ms())
-
-    def _retry_after_block(self, tx: Transaction) -> None:
-        if tx.type != BLOB and len(self._until_block) < SEEN_MAX:  # checking blobs takes too long to repeat it
-            self._until_block.append(tx.hash)
 
 
 def _not_since(times: BoundedCache[Hash32, int], since_ms: int, hashes: Iterable[Hash32]) -> list[Hash32]:

@@ -17,9 +17,9 @@ On a slow link that takes seconds. So a late answer still counts, and a peer doe
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import chain, islice
-from typing import Final
+from typing import Final, TypeAlias
 
 from evmesh.node.chain.block_work import BlockWork
 from evmesh.node.crypto.hashes import keccak256
@@ -85,6 +85,7 @@ SERVED_BYTES: Final = Rate(4 * 1024 * 1024, 16 * 1024 * 1024)
 NOTED: Final = IGNORE("")
 """Neither changes the score nor is logged."""
 _HAS_ITS_SHARE: Final = IGNORE("it has fetched its share for now")
+_Reader: TypeAlias = Callable[[Mapping[Hash32, bytes]], Iterable[Transaction | InvalidTransaction]]
 
 
 class _PeerState:
@@ -166,12 +167,7 @@ class TransactionExchange:
     # --- what happens here ---
 
     def on_new_head(self, header: Header) -> None:
-        """Give refused transactions another chance, and announce those that the block has left out."""
-        self._seen.on_new_head()
-        self._announce_overdue(header)
-
-    def _announce_overdue(self, header: Header) -> None:
-        """If a block with room lacks transactions, its proposer has refused, evicted or lost them."""
+        """Announce the transactions that a block with room lacks: its proposer has refused, evicted or lost them."""
         now_ms = self._runtime.clock.monotonic_ms()
         if not self._peers or now_ms < self._searched_ms + OVERDUE_MS:
             return
@@ -302,7 +298,7 @@ class TransactionExchange:
         if peer is None:
             return IGNORE("peer is gone")
         peer.known.put_all(dict.fromkeys(hashes, True))
-        for tx_hash in self._seen.unknown(hashes):
+        for tx_hash in chain(self._pool.fitting_now(hashes), self._seen.unknown(hashes)):
             self._missing.add(tx_hash, node_id)
         self._ask(node_id)
         return NOTED
@@ -369,19 +365,34 @@ class TransactionExchange:
         fresh = self._seen.unknown(by_hash)
         # all at once, so that none of them is fetched during a pause
         self._seen.add_all(fresh)
-        verdicts: list[Verdict] = []
         undone_by = self._undone_by
-        for start in range(0, len(fresh), ADDED_AT_ONCE_MAX):
-            some = {tx_hash: by_hash[tx_hash] for tx_hash in fresh[start : start + ADDED_AT_ONCE_MAX]}
+        verdicts = await self._add_in_parts(node_id, by_hash, fresh, _read, undone_by)
+        if again := self._pool.fitting_now(by_hash):
+            verdicts += await self._add_in_parts(node_id, by_hash, again, self._read_again, undone_by)
+        self._ask(node_id)
+        return _worst(verdicts)
+
+    async def _add_in_parts(
+        self, node_id: NodeId, items: Mapping[Hash32, bytes], hashes: list[Hash32], read: _Reader, undone_by: int
+    ) -> list[Verdict]:
+        """Add the items with these hashes, with pauses for other tasks. Stops if a decision undoes transactions."""
+        verdicts: list[Verdict] = []
+        for start in range(0, len(hashes), ADDED_AT_ONCE_MAX):
+            some = {tx_hash: items[tx_hash] for tx_hash in hashes[start : start + ADDED_AT_ONCE_MAX]}
             if start:
                 await asyncio.sleep(0)
             if self._block_work.holds_back(len(some)):
                 await self._block_work.wait()
             if self._undone_by != undone_by:
                 break
-            verdicts += self._add(node_id, _read(some))
-        self._ask(node_id)
-        return _worst(verdicts)
+            verdicts += self._add(node_id, read(some))
+        return verdicts
+
+    def _read_again(self, items: Mapping[Hash32, bytes]) -> Iterator[Transaction | InvalidTransaction]:
+        """Read transactions that the pool has left out, each only if it fits after the previous one was added."""
+        for tx_hash, raw in items.items():
+            if self._pool.use_second_chance(tx_hash):
+                yield from _read({tx_hash: raw})
 
     def _add(
         self, node_id: NodeId, read: Iterable[Transaction | InvalidTransaction], sidecar: Sidecar | None = None

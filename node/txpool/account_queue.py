@@ -58,6 +58,11 @@ class AccountQueue:
         """The nonce after the last executable transaction."""
         return self.account.nonce + self.executable_count
 
+    @property
+    def free_funds(self) -> int:
+        """The balance that the executable transactions leave, in wei."""
+        return self.account.balance - self._executable_cost
+
     def check_funds(self, nonce: int, cost: int) -> None:
         """Raise PoolRejected unless the balance covers ``cost`` and the cost of the executable transactions.
 
@@ -87,7 +92,7 @@ class AccountQueue:
 
     def would_execute(self, entry: PooledTransaction) -> bool:
         """Whether a transaction with a new nonce would be executable after ``put``."""
-        return entry.tx.nonce == self.next_nonce and self._executable_cost + entry.cost <= self.account.balance
+        return entry.tx.nonce == self.next_nonce and entry.cost <= self.free_funds
 
     def executable(self, first: int = 0) -> list[PooledTransaction]:
         """The executable transactions in nonce order, from the nonce ``first`` on."""

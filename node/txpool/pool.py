@@ -19,6 +19,7 @@ from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.state.view import StateView
 from evmesh.node.txpool.account_queue import AccountQueue, PooledTransaction, SenderAccount
 from evmesh.node.txpool.delegations import WaitingAuthorizations, authorities_of, check_authorities, check_in_flight
+from evmesh.node.txpool.left_out import LeftOut
 from evmesh.node.txpool.limbo import Limbo
 from evmesh.node.txpool.ordering import best_first
 from evmesh.node.txpool.rejection import PoolCode, PoolRejected, rejected_by_rules
@@ -85,6 +86,7 @@ class TxPool:
         self._eviction: EvictionOrder | None = None
         self._limbo = Limbo()
         self._authorizations = WaitingAuthorizations()
+        self._left_out = LeftOut(self._queues, self._account, self._sender_slots_max)
         self.on_added: list[Callable[[Transaction, bool], object]] = []
         """Called with each transaction that was added, and whether it is local."""
         self.on_evicted: list[Callable[[Transaction], object]] = []
@@ -115,6 +117,11 @@ class TxPool:
     def unknown(self, hashes: Iterable[Hash32]) -> list[Hash32]:
         """Those of the hashes whose transactions are not in the pool."""
         return list(filterfalse(self._by_hash.__contains__, hashes))
+
+    def fitting_now(self, hashes: Iterable[Hash32]) -> list[Hash32]:
+        """Those of the hashes whose transactions the pool has refused or evicted, and would now take in this order."""
+        config = self._config
+        return self._left_out.fitting(hashes, config.slots_max - len(self._by_hash), config.bytes_max - self._bytes)
 
     def by_short_hash(self, size: int) -> dict[bytes, Transaction]:
         """All transactions by the first ``size`` bytes of their hashes."""
@@ -196,19 +203,39 @@ class TxPool:
         if tx.nonce < account.nonce:
             raise rejected_by_rules(nonce_mismatch(sender, tx.nonce, account.nonce))
         cost = maximum_cost(tx)
-        queue.check_funds(tx.nonce, cost)
-        if self._config.delegated_slots_max and (account.delegated or sender in self._authorizations):
-            check_in_flight(tx.nonce, queue, self._config.delegated_slots_max)
-        authorities: tuple[Address, ...] = ()
-        if tx.type == SET_CODE:
-            authorities = authorities_of(tx)
-            check_authorities(authorities, self._queues)
-        size = len(tx.encode()) + (sidecar.size if sidecar else 0)
-        entry = PooledTransaction(tx, sender, cost, size, self._arrivals, self._heads, sidecar, authorities)
-        self._admit(entry, queue, local)
+        try:
+            queue.check_funds(tx.nonce, cost)
+            if self._counts_as_delegated(sender, account):
+                check_in_flight(tx.nonce, queue, self._config.delegated_slots_max)
+            authorities: tuple[Address, ...] = ()
+            if tx.type == SET_CODE:
+                authorities = authorities_of(tx)
+                check_authorities(authorities, self._queues)
+            size = len(tx.encode()) + (sidecar.size if sidecar else 0)
+            entry = PooledTransaction(tx, sender, cost, size, self._arrivals, self._heads, sidecar, authorities)
+            self._admit(entry, queue, local)
+        except PoolRejected:
+            if not local:
+                self._left_out.note(tx)
+            raise
         self._arrivals += 1
         for listener in self.on_added:
             listener(tx, local)
+
+    def use_second_chance(self, tx_hash: Hash32) -> bool:
+        """Whether ``add`` would now take a transaction that was left out. True once, until it is left out again."""
+        if not self.fitting_now([tx_hash]):
+            return False
+        self._left_out.forget(tx_hash)
+        return True
+
+    def _counts_as_delegated(self, sender: Address, account: SenderAccount) -> bool:
+        return self._config.delegated_slots_max > 0 and (account.delegated or sender in self._authorizations)
+
+    def _sender_slots_max(self, sender: Address, account: SenderAccount) -> int:
+        if self._counts_as_delegated(sender, account):
+            return min(self._config.delegated_slots_max, self._config.sender_slots_max)
+        return self._config.sender_slots_max
 
     def _check(self, tx: Transaction, local: bool) -> Address:
         """Check all rules that need no account state. Returns the sender; raises PoolRejected."""
@@ -304,6 +331,7 @@ class TxPool:
             raise PoolRejected(PoolCode.POOL_FULL, "txpool is full")
         for victim in victims:
             self._drop(victim)
+            self._left_out.note(victim.tx)
             for listener in self.on_evicted:
                 listener(victim.tx)
 
@@ -358,7 +386,9 @@ class TxPool:
         self._next = next_block
         self._heads += 1
         self._eviction = None
-        for address in list(self._queues) if changed is None else included_senders | dict.fromkeys(changed):
+        touched = None if changed is None else included_senders | dict.fromkeys(changed)
+        self._left_out.on_new_head(touched)
+        for address in list(self._queues) if touched is None else touched:
             if address in self._queues:
                 self._update_sender(address)
         for tx_hash in included_hashes:

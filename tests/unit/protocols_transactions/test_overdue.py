@@ -45,6 +45,13 @@ def send(network: Simulation, node: str, sender: int, nonces: range, tip: int = 
     return txs
 
 
+def tries_of(pool, monkeypatch) -> list[Transaction]:
+    """The transactions that the pool checks from now on."""
+    add, tries = pool.add, []
+    monkeypatch.setattr(pool, "add", lambda tx, *more: tries.append(tx) or add(tx, *more))
+    return tries
+
+
 def included_soon(network: Simulation, txs: list[Transaction]) -> bool:
     return network.run_until(lambda: all(network.is_included(tx.hash) for tx in txs), 5000)
 
@@ -83,21 +90,19 @@ def test_those_behind_a_gap_that_was_filled_later(network: Simulation) -> None:
 
 
 def test_a_pool_that_stays_full_does_not_fetch_them_again_for_each_block(network: Simulation, monkeypatch) -> None:
-    pool, tries = network.nodes[VALIDATOR].pool, []
+    pool = network.nodes[VALIDATOR].pool
     limit(pool, slots_max=10)
     send(network, VALIDATOR, 0, range(1, 11))  # they never leave, and local ones are not evicted
-    add = pool.add
-    monkeypatch.setattr(pool, "add", lambda tx, *more: tries.append(tx) or add(tx, *more))
+    tries = tries_of(pool, monkeypatch)
     refused = send(network, FOLLOWER, 1, range(1))
     network.run_for(SEEN_MS - 1000)
     assert tries == refused
 
 
 def test_a_tip_below_the_minimum_is_not_fetched_again_for_each_block(network: Simulation, monkeypatch) -> None:
-    pool, tries = network.nodes[VALIDATOR].pool, []
+    pool = network.nodes[VALIDATOR].pool
     limit(pool, tip_min=2 * GWEI)
-    add = pool.add
-    monkeypatch.setattr(pool, "add", lambda tx, *more: tries.append(tx) or add(tx, *more))
+    tries = tries_of(pool, monkeypatch)
     refused = send(network, FOLLOWER, 1, range(1))
     network.run_for(SEEN_MS - 1000)
     assert tries == refused
@@ -117,16 +122,32 @@ def test_one_that_arrives_before_the_block_that_funds_its_sender(pools: Pools) -
     pools.world.until(lambda: pools.all_have(tx), 1000)
 
 
-def test_a_refused_transaction_is_checked_once_for_each_block(pools: Pools, monkeypatch) -> None:
+def test_a_refused_transaction_is_not_checked_again_after_a_block(pools: Pools, monkeypatch) -> None:
     pools.mesh("a", "b")
-    pool, tries, unpaid = pools.pools["a"], [], transaction(1, value=10**30)
-    add = pool.add
-    monkeypatch.setattr(pool, "add", lambda tx, *more: tries.append(tx) or add(tx, *more))
-    for blocks in (1, 2, 3):
-        for _ in range(3):
-            pools.judge("a", "b", BATCH, msgpack.packb([unpaid.encode()]))
-        assert len(tries) == blocks
+    tries, unpaid = tries_of(pools.pools["a"], monkeypatch), transaction(1, value=10**30)
+    for _ in range(3):
+        pools.judge("a", "b", BATCH, msgpack.packb([unpaid.encode()]))
+        pools.chain.extend()
+        follow(pools.pools["a"], pools.chain)
         new_head(pools, "a")
+    assert tries == [unpaid]
+
+
+def test_a_refused_transaction_is_not_checked_again_if_its_batch_takes_the_room(pools: Pools, monkeypatch) -> None:
+    pools.mesh("a", "b")
+    pool, refused, other = pools.pools["a"], transaction(1), transaction(2)
+    limit(pool, slots_max=0)
+    pools.judge("a", "b", BATCH, msgpack.packb([refused.encode()]))
+    limit(pool, slots_max=1)
+    tries = tries_of(pool, monkeypatch)
+    pools.judge("a", "b", BATCH, msgpack.packb([other.encode(), refused.encode()]))
+    assert tries == [other]
+
+
+def test_those_that_fit_into_a_pool_that_stays_half_full(network: Simulation) -> None:
+    limit(network.nodes[VALIDATOR].pool, slots_max=20)
+    send(network, VALIDATOR, 0, range(1, 13))  # they never leave, and local ones are not evicted
+    assert included_soon(network, send(network, FOLLOWER, 1, range(14)))
 
 
 @pytest.mark.parametrize(("share", "announced"), [(0.4, True), (0.6, False)])
