@@ -14,7 +14,7 @@ from evmesh.node.types.transactions import Transaction
 
 SEEN_MAX: Final = 16_384
 SEEN_MS: Final = 30_000
-"""A known hash is not fetched again for this time, even if a block has removed the transaction from the pool."""
+"""A hash counts as seen for this time, even if a block has removed the transaction from the pool."""
 _NO_ROOM: Final = (PoolCode.POOL_FULL, PoolCode.UNDERPRICED)
 
 

@@ -1,6 +1,6 @@
 """Remembers what refused and evicted transactions need, so that the pool knows when it can take them.
 
-A node fetches and checks such a transaction again only then. So a peer cannot make it repeat a check in vain.
+While a node counts such a transaction as seen, it fetches and checks it again only if the pool can take it.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class _Needs(NamedTuple):
 
 @dataclass(slots=True)
 class _Share:
-    """What is left for one sender's next transaction."""
+    """The nonce that a sender needs next, and the funds and places that it has left."""
 
     queue: AccountQueue
     nonce: int
@@ -61,11 +61,11 @@ class LeftOut:
             self._needs.put(tx.hash, _Needs(tx.sender, tx.nonce, maximum_cost(tx), len(tx.encode())))
 
     def forget(self, tx_hash: Hash32) -> None:
-        """The transaction gets its second check now."""
+        """Forget a transaction that the node is about to check again."""
         self._needs.drop(tx_hash)
 
     def on_new_head(self, changed: Iterable[Address] | None) -> None:
-        """These accounts may have changed. None: all."""
+        """Forget the accounts that the new head may have changed, or all if ``changed`` is None."""
         if changed is None:
             self._accounts = BoundedCache(LEFT_OUT_MAX)
         elif self._accounts:
@@ -73,7 +73,7 @@ class LeftOut:
                 self._accounts.drop(address)
 
     def fitting(self, hashes: Iterable[Hash32], places: int, size: int) -> list[Hash32]:
-        """Those that would be executable if they were added in this order, within so many free places and bytes."""
+        """The hashes of those that would be executable if added in this order, and fit into ``places`` and ``size``."""
         if not self._needs:
             return []
         fitting: list[Hash32] = []

@@ -223,7 +223,7 @@ class TxPool:
             listener(tx, local)
 
     def use_second_chance(self, tx_hash: Hash32) -> bool:
-        """Whether ``add`` would now take a transaction that was left out. True once, until it is left out again."""
+        """Whether ``add`` would now take a refused or evicted transaction. If so, the pool forgets the refusal."""
         if not self.fitting_now([tx_hash]):
             return False
         self._left_out.forget(tx_hash)
