@@ -74,6 +74,7 @@ from evmesh.node.p2p import scoring
 from evmesh.node.p2p.identity import NodeId
 from evmesh.node.p2p.switch import Switch
 from evmesh.node.p2p.verdict import ACCEPT, IGNORE, REJECT, Verdict
+from evmesh.node.p2p.wire import PAYLOAD_BYTES_MAX
 from evmesh.node.runtime.runtime import Runtime
 from evmesh.node.runtime.task_scope import TaskScope
 from evmesh.node.runtime.wakeup import Wakeup
@@ -237,6 +238,14 @@ class ConsensusDriver:
     def judge_hollow(self, peer: NodeId, payload: bytes, then: Callable[[ConsensusMessage], Verdict]) -> Verdict:
         """Check a message whose block lacks its transactions. If it is wanted and valid, ``then`` gets it."""
         return self._judge_at_once(peer, payload, then=then) or IGNORE("too large without its transactions")
+
+    def has_valid_size(self, payload: bytes) -> bool:
+        """Whether a peer could send this message whole. Its signed part must be valid."""
+        try:
+            self._codec.claim(payload)
+        except MalformedMessage:
+            return False
+        return len(payload) <= PAYLOAD_BYTES_MAX
 
     async def _judge(self, peer: NodeId, payload: bytes, small: bool = False) -> Verdict:
         verdict = self._judge_at_once(peer, payload, small)

@@ -82,6 +82,12 @@ class FetchTable:
         if key not in self._wants and self.add(key, sender):
             self._mark_asked(key, sender, now_ms)
 
+    def give_up(self, key: bytes, peer: NodeId) -> None:
+        """Stop waiting for a key from this peer, so that the next peer is asked. Changes nothing for other peers."""
+        want = self._wants.get(key)
+        if want is not None and want.announcers[0] == peer:
+            self._next(key, want)
+
     def _mark_asked(self, key: bytes, peer: NodeId, now_ms: int) -> None:
         del self._queues[peer][key]
         self._wants[key].deadline_ms = now_ms + self._bounds.answer_ms

@@ -133,11 +133,12 @@ class Gossip:
         self._work.ring()
 
     def fetch(self, node_id: NodeId, topic: str, name: MessageId) -> None:
-        """Fetch a message from a peer after all."""
-        self._missing.got(name)
+        """Fetch a message whose parts have failed. The id may be a lie, so others that announced it are asked first."""
+        self._missing.give_up(name, node_id)
         peer = self._peers.get(node_id)
         if peer is not None:
             self.on_announce(peer, Announce(topic, (name,)))
+        self._ask_all()
 
     def complete(self, node_id: NodeId, topic: str, payload: bytes) -> bool:
         """Forward a valid message that a peer has sent in parts. False if it has also come whole."""
@@ -202,6 +203,12 @@ class Gossip:
         names = self._missing.ask(peer.node_id, self._clock.monotonic_ms(), IDS_MAX)
         if names:
             peer.send_control(Fetch(tuple(MessageId(name) for name in names)))
+
+    def _ask_all(self) -> None:
+        for node_id in self._missing.waiting():
+            peer = self._peers.get(node_id)
+            if peer is not None:
+                self._ask(peer)
 
     def on_fetch(self, peer: Peer, fetch: Fetch) -> None:
         """Called when a peer requests messages. Pushes those that are still stored, within the peer's rate limit."""
@@ -320,10 +327,7 @@ class Gossip:
             self._announce_recent()
             for failed in self._missing.overdue(now_ms):
                 self._score(failed, scoring.UNDELIVERED, "announced but not delivered")
-            for node_id in self._missing.waiting():
-                peer = self._peers.get(node_id)
-                if peer is not None:
-                    self._ask(peer)
+            self._ask_all()
             while self._stored:
                 oldest = self._entries.get(self._stored[0])
                 if oldest is not None and oldest.payload is not None and oldest.at_ms + STORED_MS > now_ms:

@@ -5,14 +5,14 @@
               ── these transactions ──▶  it completes the proposal, as if the proposer had sent all of it
 
 The signature covers the block's header only, so a node checks the proposal before it looks for transactions. If it
-cannot complete it, gossip fetches the whole proposal, which the proposer announces a moment later.
+cannot complete it, gossip fetches the whole proposal.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from dataclasses import replace
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from evmesh.node.consensus.doors import ChainDoor
 from evmesh.node.consensus.driver import ConsensusDriver
@@ -54,6 +54,8 @@ SENT_MAX: Final = 4
 """So many proposals of this node are kept for requests."""
 TRIES: Final = Rate(20, 40)
 """How often a peer can make this node look for transactions."""
+COMPLETED_BYTES: Final = Rate(4 * 1024 * 1024, PAYLOAD_BYTES_MAX)
+"""How many bytes of transactions a peer can make this node hash. A short list can name large ones, also many times."""
 
 NOTED: Final = IGNORE("")
 """Neither changes the score nor is logged."""
@@ -78,6 +80,13 @@ class _Compact:
     name: MessageId
     message: ConsensusMessage
     ids: list[bytes]
+    budget: TokenBucket
+    """What is left of the peer's COMPLETED_BYTES."""
+
+
+class _Limits(NamedTuple):
+    tries: TokenBucket
+    completed_bytes: TokenBucket
 
 
 class CompactBlocks:
@@ -92,7 +101,7 @@ class CompactBlocks:
         self._driver = driver
         self._runtime = runtime
         self._sent: dict[MessageId, _Sent] = {}
-        self._tries: dict[NodeId, TokenBucket] = {}
+        self._limits: dict[NodeId, _Limits] = {}
         self._asking: dict[NodeId, None] = {}
         self._scope: TaskScope | None = None
         driver.sender.shorten = self._send
@@ -106,10 +115,11 @@ class CompactBlocks:
         self._scope = scope
 
     def _on_peer_up(self, peer: NodeId) -> None:
-        self._tries[peer] = TokenBucket(TRIES, self._runtime.clock.monotonic_ms())
+        now_ms = self._runtime.clock.monotonic_ms()
+        self._limits[peer] = _Limits(TokenBucket(TRIES, now_ms), TokenBucket(COMPLETED_BYTES, now_ms))
 
     def _on_peer_down(self, peer: NodeId) -> None:
-        self._tries.pop(peer, None)
+        self._limits.pop(peer, None)
 
     # --- the sender ---
 
@@ -168,10 +178,11 @@ class CompactBlocks:
             return REJECT("no compact proposal: wrong length of its ids")
 
         def then(message: ConsensusMessage) -> Verdict:
-            tries = self._tries.get(peer)
-            if tries is None or not tries.take(self._runtime.clock.monotonic_ms()):
+            limits = self._limits.get(peer)
+            if limits is None or not limits.tries.take(self._runtime.clock.monotonic_ms()):
                 return IGNORE("too many compact proposals")
-            self._complete(_Compact(peer, bool(published), MessageId(name), message, _split(ids, ID_BYTES)))
+            named = _split(ids, ID_BYTES)
+            self._complete(_Compact(peer, bool(published), MessageId(name), message, named, limits.completed_bytes))
             return NOTED
 
         return self._driver.judge_hollow(peer, hollow, then)
@@ -206,10 +217,11 @@ class CompactBlocks:
 
     def _deliver(self, compact: _Compact, found: Sequence[Transaction | None]) -> None:
         gossip, transactions = self._switch.gossip, tuple([tx for tx in found if tx is not None])
-        if sum([len(tx.encode()) for tx in transactions]) <= PAYLOAD_BYTES_MAX:
+        size = sum([len(tx.encode()) for tx in transactions])
+        if len(transactions) == len(found) and compact.budget.take(self._runtime.clock.monotonic_ms(), size):
             message = _with(compact.message, transactions)
-            if has_its_body(_block(message)):
-                if not compact.published or gossip.complete(compact.peer, LARGE_TOPIC, message.encode()):
+            if has_its_body(_block(message)) and self._driver.has_valid_size(payload := message.encode()):
+                if not compact.published or gossip.complete(compact.peer, LARGE_TOPIC, payload):
                     self._driver.on_synced_block(compact.peer, message)
                 return
         if compact.published:

@@ -174,6 +174,21 @@ def test_a_node_that_lacks_an_announced_message_asks_the_next_announcer(world: A
     assert world.members["d"].heard[0][0] == "c"
 
 
+@pytest.mark.parametrize("failing", ["b", "e"], ids=["the peer that was asked", "another peer"])
+def test_a_peer_whose_parts_fail_cannot_displace_other_announcers(world: Any, failing: str) -> None:
+    """A peer can claim any id for its parts, also that of a message which it does not have."""
+    connect(world, "ab", "ac", "db", "dc", "de")
+    payload = b"\x01" * 10_000
+    world.policy.cut_one_way("d", "b")
+    name = world.members["a"].switch.gossip.publish("t", payload)
+    world.wait(3 * gossip.TICK_MS)  # b and c have announced it for the last time
+    receiver = world.members["d"]
+    assert not receiver.payloads
+    receiver.switch.gossip.fetch(world.members[failing].switch.node_id, "t", name)
+    world.until(lambda: receiver.payloads == [payload], 2000)
+    assert receiver.heard[0][0] == "c"
+
+
 def test_memory_of_messages_is_bounded(world: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(gossip, "ENTRIES_MAX", 50)
     monkeypatch.setattr(gossip, "STORED_BYTES_MAX", 10_000)

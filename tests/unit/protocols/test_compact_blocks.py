@@ -11,14 +11,24 @@ import pytest
 from evmesh.network.simulator.blueprint import make_blueprint
 from evmesh.network.simulator.simulation import Simulation
 from evmesh.network.wallet import Fees, build
+from evmesh.node.consensus import proposal_fields
 from evmesh.node.consensus.sending import LARGE_TOPIC
 from evmesh.node.node import MakeSwitch, Node
 from evmesh.node.p2p.identity import NodeId
 from evmesh.node.p2p.requests import RequestRefused
 from evmesh.node.p2p.switch import Switch
 from evmesh.node.p2p.verdict import VerdictKind
+from evmesh.node.p2p.wire import PAYLOAD_BYTES_MAX
 from evmesh.node.primitives import rlp
-from evmesh.node.protocols.compact_blocks import COMPACT, MISSING, TRANSACTIONS_MAX, TRANSACTIONS_MIN, TRIES
+from evmesh.node.protocols import compact_blocks
+from evmesh.node.protocols.compact_blocks import (
+    COMPACT,
+    MISSING,
+    TRANSACTIONS_MAX,
+    TRANSACTIONS_MIN,
+    TRIES,
+    CompactBlocks,
+)
 from tests.builders import FALSE_BODIES
 
 COUNT = 2 * TRANSACTIONS_MIN
@@ -239,6 +249,50 @@ def test_a_peer_has_few_tries(engine: str) -> None:
         for _ in range(2 * TRIES.burst):
             assert stranger.send(*stranger.parts) is VerdictKind.IGNORE
         assert len(stranger.looked) <= TRIES.burst
+
+
+def test_a_short_list_cannot_make_a_node_hash_without_limit(engine: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """8 bytes name a transaction of any size, and a list can name it many times."""
+    hashed: list[int] = []
+
+    def has_its_body(block: Any) -> bool:
+        hashed.append(sum(len(tx.encode()) for tx in block.transactions))
+        return proposal_fields.has_its_body(block)
+
+    def repeat(name: str, compact: Any) -> Any:
+        if name == "n1":
+            node: Any = network.nodes[name]
+            for _ in range(TRIES.burst):
+                CompactBlocks._complete(node._compact, replace(compact, ids=compact.ids * 50))
+        return compact
+
+    monkeypatch.setattr(compact_blocks, "has_its_body", has_its_body)
+    with Network(engine) as network:
+        network.on_compact = repeat
+        network.load(2, bytes(20_000))
+        assert network.all_have_it()
+        network.check_same_chains()
+    assert PAYLOAD_BYTES_MAX // 2 < sum(size for size in hashed if size > 50_000) <= PAYLOAD_BYTES_MAX
+
+
+@pytest.mark.parametrize(
+    ("engine", "limit"),
+    [("bft", "consensus.bft.claims.MESSAGE_BYTES_MAX"), ("pos", "consensus.driver.PAYLOAD_BYTES_MAX")],
+)
+def test_a_completed_proposal_must_be_no_longer_than_a_whole_one_may_be(
+    engine: str, limit: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Else the node would forward a message for which its peers penalise it."""
+    with Network(engine) as network:
+        completed: list[Any] = []
+        for node in network.nodes.values():
+            monkeypatch.setattr(node.driver, "on_synced_block", lambda peer, message: completed.append(message))
+        named: list[Any] = []
+        network.on_compact = lambda name, compact: named.append(compact) or compact
+        monkeypatch.setattr(f"evmesh.node.{limit}", 30_000)
+        network.load(2, bytes(20_000))
+        assert network.world.run_until(lambda: len(named) == 3, 1500)
+        assert not completed
 
 
 def test_transactions_are_sent_to_each_peer_once() -> None:
