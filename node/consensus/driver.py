@@ -301,7 +301,8 @@ class ConsensusDriver:
         except MalformedMessage as error:
             return self._refuse(peer, payload, "malformed", str(error))
         if then is not None:
-            return then(message)
+            has_block = self._codec.is_large(message)
+            return then(message) if has_block else self._refuse(peer, payload, "malformed", "it has no block")
         height = self._codec.height_of(message)
         if height is not None:
             self.on_peer_height(peer, height)

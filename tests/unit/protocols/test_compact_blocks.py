@@ -12,6 +12,8 @@ from evmesh.network.simulator.blueprint import make_blueprint
 from evmesh.network.simulator.simulation import Simulation
 from evmesh.network.wallet import Fees, build
 from evmesh.node.consensus import proposal_fields
+from evmesh.node.consensus.bft import messages as bft
+from evmesh.node.consensus.pos import messages as pos
 from evmesh.node.consensus.sending import LARGE_TOPIC
 from evmesh.node.node import MakeSwitch, Node
 from evmesh.node.p2p.identity import NodeId
@@ -238,6 +240,23 @@ def test_a_proposal_is_checked_before_its_transactions_are_looked_for(engine: st
         ):
             assert stranger.send(*parts) is VerdictKind.REJECT
         assert not stranger.looked
+
+
+def test_a_message_without_a_block_is_no_compact_proposal(engine: str) -> None:
+    """Anybody can make a status: it has no signature."""
+    with Network(engine) as network:
+        sender, receiver = network.nodes["n1"].switch, network.nodes["n0"].switch
+        status = bft.Status(3, 0, 0, -1) if engine == "bft" else pos.GetBlocksByRange(1, 1)
+        compact = rlp.encode((0, bytes(20), status.encode(), b""))
+
+        async def send() -> None:
+            sender.send(receiver.node_id, COMPACT, compact)
+
+        network.world.run(send(), on="n1")
+        network.run_for(100)
+        assert network.nodes["n0"].driver.inspect()["refusedMessages"]["malformed"] == 1
+        assert network.run_until_height(network.height("n0") + 2)
+        network.check_same_chains()
 
 
 def test_a_peer_has_few_tries(engine: str) -> None:
