@@ -9,6 +9,7 @@ from typing import Any
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.genesis import Genesis
 from evmesh.node.chain.ground import preimages
+from evmesh.node.chain.kept_blocks import has_no_gaps, problem_with
 from evmesh.node.execution.system_calls import apply_operations
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Address, Hash32
@@ -151,6 +152,8 @@ def _roll_back(chain: Chain, position: Position, depth: int, clock: int) -> Outc
 
 
 def _reset(chain: Chain, position: Position, order: Reset, clock: int) -> Outcome:
+    if order.start is not None and chain.genesis.pin is None:
+        return Outcome(position)  # these nodes cannot fetch another chain's state
     batch = Batch()
     for number in range(position.settings.snapshots or 0):
         batch.delete(schema.snapshot(number))
@@ -167,13 +170,15 @@ def _reset(chain: Chain, position: Position, order: Reset, clock: int) -> Outcom
 def _keep(chain: Chain, position: Position, blocks: Sequence[KeptBlock]) -> Outcome:
     batch = Batch()
     for kept in blocks:
-        if chain.header_by_hash(kept.block.hash) is None:  # never replace a block that these nodes have executed
+        # never replace a block that these nodes have executed
+        if chain.header_by_hash(kept.block.hash) is None and not problem_with(kept):
             chain.store.stage_block(batch, kept.block, kept.receipts)
     return Outcome(position, batch)
 
 
 def _adopt(chain: Chain, position: Position, head: Hash32) -> Outcome:
-    if chain.header_by_hash(head) is None:
+    header = chain.header_by_hash(head)
+    if header is None or not has_no_gaps(chain, header):
         return Outcome(position)
     settings = replace(position.settings, base_fee=None, prev_randao=None)
     return Outcome(Position(head, position.root, settings), returned=True, written=None)

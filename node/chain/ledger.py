@@ -29,6 +29,7 @@ from evmesh.node.chain.carry_out import (
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.ground import Ground
 from evmesh.node.chain.head import ForkchoiceError, Step
+from evmesh.node.chain.kept_blocks import GAS_OF_SENDER
 from evmesh.node.chain.order_queue import DONE_KEPT, OrderQueue
 from evmesh.node.chain.payloads import PayloadStatus, UnknownParent
 from evmesh.node.chain.store import CorruptDatabase
@@ -36,7 +37,7 @@ from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.execution.block import transactions_root
 from evmesh.node.execution.builder import PayloadAttributes
 from evmesh.node.execution.context import NextFields
-from evmesh.node.execution.header import next_slot_number
+from evmesh.node.execution.header import GAS_LIMIT_MAX, GAS_LIMIT_MIN, next_slot_number
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.bounded_cache import BoundedCache
 from evmesh.node.primitives.frozen import frozen
@@ -49,6 +50,7 @@ from evmesh.node.types.decisions import (
     ORDER_ID_BYTES,
     Content,
     Drop,
+    Keep,
     MalformedDecision,
     Mine,
     Ordered,
@@ -319,6 +321,8 @@ class Ledger:
             return after_blocks(self.position, content)
         orders = [ordered.order for ordered in content.orders]
         gas = sum(GAS_OF_OPERATION * len(order.operations) for order in orders if isinstance(order, Write))
+        kept = (one.block for order in orders if isinstance(order, Keep) for one in order.blocks)
+        gas += sum(GAS_OF_SENDER * len(block.transactions) for block in kept)
         return await self._chain.run_with_facts(gas, carry_out, self._chain, self.position, content)
 
     def _decision(self, attributes: PayloadAttributes, transactions: Sequence[Transaction], after: Position) -> Block:
@@ -415,7 +419,9 @@ class Ledger:
 def _ground(position: Position, head: Header) -> Ground | None:
     """None if users have changed nothing since the head."""
     settings = position.settings
-    gas_limit = None if settings.gas_limit == head.gas_limit else settings.gas_limit
+    # the head can be another chain's: anvil has gas limits that the rules do not allow
+    allowed = min(max(settings.gas_limit or head.gas_limit, GAS_LIMIT_MIN), GAS_LIMIT_MAX)
+    gas_limit = None if allowed == head.gas_limit else allowed
     if position.root == head.state_root and settings.base_fee is None and gas_limit is None:
         return None
     return Ground(position.root, NextFields(settings.base_fee, gas_limit))

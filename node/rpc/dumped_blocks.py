@@ -11,6 +11,7 @@ from itertools import pairwise
 from typing import Any, Final
 
 from evmesh.node.chain.chain import Chain
+from evmesh.node.chain.kept_blocks import problem_with
 from evmesh.node.evm.addresses import create_address
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
 from evmesh.node.primitives.scalars import ZERO_ADDRESS
@@ -102,7 +103,7 @@ def read_blocks(dump: Mapping[str, Any]) -> list[KeptBlock]:
         key=lambda block: block.number,
     )
     for before, after in pairwise(found):
-        if after.header.parent_hash != before.hash:
+        if (after.header.parent_hash, after.number) != (before.hash, before.number + 1):
             raise ParameterError(f"block {after.number} does not follow the block before it")
     kept = []
     for block in found:
@@ -110,6 +111,8 @@ def read_blocks(dump: Mapping[str, Any]) -> list[KeptBlock]:
         if any(place not in receipts for place in places):
             raise ParameterError(f"block {block.number} has transactions without receipts")
         kept.append(KeptBlock(block, tuple(receipts[place] for place in places)))
+        if problem := problem_with(kept[-1]):
+            raise ParameterError(f"block {block.number}: {problem}")
     return kept
 
 

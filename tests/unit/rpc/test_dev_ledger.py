@@ -392,6 +392,12 @@ async def test_a_dump_of_anvil_brings_its_blocks_and_transactions(dev: Any, rpc:
     ("place", "content"),
     [
         ("header", {"miner": "0x12"}),
+        ("header", {"gasLimit": "0x1", "gasUsed": "0x5"}),
+        ("header", {"timestamp": hex(2**64 - 1)}),
+        ("header", {"number": hex(2**64 - 1)}),
+        ("header", {"baseFeePerGas": hex(2**256 - 1)}),
+        ("header", {"excessBlobGas": hex(2**31)}),
+        ("transaction", {"r": "0x0"}),
         ("transaction", {"nonce": "0x1" + "0" * 16}),
         ("transaction", {"type": "0x0", "v": "0x1"}),
     ],

@@ -1,0 +1,49 @@
+"""Checks the blocks of another chain that a development chain keeps without executing them."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from evmesh.node.chain.chain import Chain
+from evmesh.node.types.blocks import Header
+from evmesh.node.types.decisions import KeptBlock
+from evmesh.node.types.invalid import InvalidTransaction
+
+GAS_OF_SENDER: Final = 3000
+"""As for ecrecover: what the check of a transaction costs."""
+BLOB_GAS_MAX: Final = 2**29
+"""The blob base fee grows exponentially with the excess. Up to here it fits into 256 bits in every fork."""
+
+
+def problem_with(kept: KeptBlock) -> str:
+    """Why nodes could not show this block, or not build the next one. Empty if there is no such reason."""
+    header, transactions = kept.block.header, kept.block.transactions
+    for name, value, maximum in (
+        ("number", header.number, 2**63 - 1),
+        ("timestamp", header.timestamp, 2**63 - 1),
+        ("gasUsed", header.gas_used, 2**64 - 1 if header.gas_limit > 1 else 0),  # the fee divides by half the limit
+        ("baseFeePerGas", header.base_fee_per_gas or 0, 2**192),  # the next one must fit into 256 bits
+        ("excessBlobGas plus blobGasUsed", (header.excess_blob_gas or 0) + (header.blob_gas_used or 0), BLOB_GAS_MAX),
+    ):
+        if value > maximum:
+            return f"{name} is {value}, more than {maximum}"
+    if len(kept.receipts) != len(transactions):
+        return f"it has {len(transactions)} transactions and {len(kept.receipts)} receipts"
+    for index, tx in enumerate(transactions):
+        try:
+            _ = tx.sender
+        except InvalidTransaction:
+            return f"transaction {index} has no valid signature"
+    return ""
+
+
+def has_no_gaps(chain: Chain, head: Header) -> bool:
+    """Whether each stored block from ``head`` back to the canonical chain has the number after its parent's."""
+    header = head
+    while (parent := chain.header_by_hash(header.parent_hash)) is not None:
+        if header.number != parent.number + 1:
+            return False
+        if chain.store.canonical_hash(parent.number) == parent.hash:
+            break
+        header = parent
+    return True

@@ -1,0 +1,77 @@
+"""Four nodes of a development chain go on after the blocks of another chain, or leave these blocks out."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from evmesh.network.simulator.blueprint import make_blueprint
+from evmesh.network.simulator.simulation import Simulation
+from evmesh.node.protocols.orders import ORDERS
+from evmesh.node.types.blocks import Block, changed
+from evmesh.node.types.decisions import ORDER_ID_BYTES, Adopt, Change, Keep, KeptBlock, Mine, Order, Ordered, Reset
+from evmesh.node.types.receipts import EMPTY_BLOOM, Receipt
+from tests.builders import transfer
+
+
+class Network(Simulation):
+    def __init__(self) -> None:
+        super().__init__(1, blueprint=make_blueprint(1, dev=True))
+        self.start()
+        self.run_for(2000)
+        self.chain = self.nodes["n0"].chain
+        self._sent = 0
+
+    def order(self, *orders: Order) -> None:
+        """As a peer, so that the checks of JSON-RPC do not apply."""
+
+        async def send(payload: bytes) -> None:
+            self.nodes["n1"].switch.gossip.publish(ORDERS, payload)
+
+        for order in orders:
+            self._sent += 1
+            self.world.run(send(Ordered(self._sent.to_bytes(ORDER_ID_BYTES), order).encode()), on="n1")
+            self.run_for(1000)
+
+    def foreign_block(self, **fields: Any) -> Block:
+        return Block(changed(self.chain.head, **{"parent_hash": b"x" * 32, "number": 7} | fields), ())
+
+    @property
+    def heights(self) -> set[int]:
+        return {node.chain.head.number for node in self.nodes.values()}
+
+
+@pytest.mark.parametrize(("limit", "after"), [(2**64 - 1, 2**63 - 1), (4000, 5000), (0, 5000)])
+def test_the_next_block_has_a_gas_limit_that_the_rules_allow(limit: int, after: int) -> None:
+    """`anvil --disable-block-gas-limit` writes 2^64 - 1."""
+    with Network() as network:
+        block = network.foreign_block(gas_limit=limit)
+        network.order(Keep((KeptBlock(block, ()),)), Adopt(block.hash), Mine())
+        assert (network.heights, network.chain.head.gas_limit) == ({8}, after)
+        network.order(Mine())
+        assert network.heights == {9}
+
+
+def test_a_peer_cannot_order_a_gas_limit_that_only_proposers_accept() -> None:
+    with Network() as network:
+        network.order(Change((("gas_limit", 1),)), Mine())
+        assert (network.heights, network.chain.head.gas_limit) == ({1}, 5000)
+
+
+@pytest.mark.parametrize("fault", ["gas used", "signature", "receipts", "height"])
+def test_blocks_that_the_chain_cannot_continue_from_are_left_out(fault: str) -> None:
+    receipt = Receipt(2, 1, 21_000, EMPTY_BLOOM, ())
+    with Network() as network:
+        block = network.foreign_block()
+        kept = {
+            "gas used": KeptBlock(network.foreign_block(gas_limit=1, gas_used=5), ()),
+            "signature": KeptBlock(replace(block, transactions=(replace(transfer(0, 0), r=0),)), (receipt,)),
+            "receipts": KeptBlock(replace(block, transactions=(transfer(0, 0),)), ()),
+            "height": KeptBlock(network.foreign_block(parent_hash=network.chain.head.hash), ()),
+        }[fault]
+        network.order(Keep((kept,)), Adopt(kept.block.hash), Mine())
+        assert network.heights == {1}
+        network.order(Reset())
+        assert network.heights == {0}
