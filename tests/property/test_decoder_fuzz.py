@@ -41,6 +41,7 @@ from evmesh.node.types.receipts import Receipt, decode_receipts, encode_receipts
 from evmesh.node.types.transactions import decode as decode_transaction
 from tests.bft_bench import Bench
 from tests.builders import transfer
+from tests.property.changes import with_changed_bytes
 from tests.unit.consensus.pos.scenes import GENESIS, block_of, rules, signed
 from tests.unit.consensus.pos.test_statements import EVIDENCE, attestation
 
@@ -170,30 +171,6 @@ DECODERS = [
 ]
 
 
-def _changed(data: bytes, others: tuple[bytes, ...], chance: random.Random) -> bytes:
-    changed = bytearray(data)
-    for _ in range(chance.choice((1, 1, 2, 5))):
-        at = chance.randrange(len(changed)) if changed else 0
-        match chance.randrange(7):
-            case 0 if changed:
-                changed[at] ^= 1 << chance.randrange(8)
-            case 1 if changed:
-                changed[at] = chance.choice((0, 0x7F, 0x80, 0xB7, 0xB8, 0xBF, 0xC0, 0xF7, 0xF8, 0xFF))
-            case 2:
-                del changed[at : at + chance.choice((1, 1, 8, 64))]
-            case 3:
-                changed[at:at] = chance.randbytes(chance.choice((1, 2, 9)))
-            case 4:
-                piece = chance.choice(others)
-                start = chance.randrange(len(piece)) if piece else 0
-                changed[at : at + 32] = piece[start : start + chance.choice((1, 32, 200))]
-            case 5:
-                changed[at:at] = changed[at : at + chance.choice((1, 20, 300))]
-            case _:
-                del changed[at:]
-    return bytes(changed)
-
-
 @pytest.mark.parametrize("decoder", DECODERS, ids=lambda decoder: decoder.name)
 def test_only_the_documented_error_comes_out(decoder):
     chance = random.Random(decoder.name)
@@ -203,7 +180,11 @@ def test_only_the_documented_error_comes_out(decoder):
     refused = 0
     for run in range(RUNS):
         sample = decoder.samples[run % len(decoder.samples)]
-        data = _changed(sample, strangers, chance) if run % 8 else chance.choice((strangers[run % len(strangers)], b""))
+        data = (
+            with_changed_bytes(sample, strangers, chance)
+            if run % 8
+            else chance.choice((strangers[run % len(strangers)], b""))
+        )
         try:
             found = decoder.decode(data)
         except decoder.errors:
