@@ -25,7 +25,8 @@ class SeenTransactions:
         self.kept_ms = kept_ms
         self._pool = pool
         self._clock = clock
-        self._seen: BoundedCache[Hash32, int] = BoundedCache(SEEN_MAX)  # hash -> when
+        # hash -> when. Twice the size, because a cache may drop half of its entries at once.
+        self._seen: BoundedCache[Hash32, int] = BoundedCache(2 * SEEN_MAX)
         self._no_room: BoundedCache[Hash32, int] = BoundedCache(SEEN_MAX)  # hash -> when it was refused or evicted
         pool.on_evicted.append(self._on_no_room)
 
