@@ -1,15 +1,19 @@
-"""scripts/bench says what it lacks, instead of measuring a load that was never sent."""
+"""scripts/bench measures no load that was never sent, and leaves no process behind."""
 
 from __future__ import annotations
 
 import json
 import os
 import runpy
+import signal
 import subprocess
 import sys
+import time
+from contextlib import suppress
 from pathlib import Path
 from types import SimpleNamespace
 
+import psutil
 import pytest
 
 SCRIPTS = Path(__file__).resolve().parents[2] / "scripts"
@@ -29,11 +33,42 @@ def test_a_load_is_skipped_if_the_tester_cannot_sign(tmp_path: Path) -> None:
 
 
 def test_a_comparison_stops_if_a_load_has_failed(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.syspath_prepend(SCRIPTS)
     bench = runpy.run_path(str(SCRIPTS / "bench_compare"))["bench"]
     row = {"consensus": "bft", "nodes": 4, "cpu_ms_per_tx_all": 0.5, "exit_code": 0}
-    monkeypatch.setattr(subprocess, "run", lambda *_, **__: SimpleNamespace(stdout=json.dumps({"load": [row]})))
+    monkeypatch.setitem(bench.__globals__, "output", lambda command: json.dumps({"load": [row]}))
     options = SimpleNamespace(txs=100, consensus="bft")
     assert bench(Path(), "load", options) == {"transfer, 4 nodes": 0.5}
     row["exit_code"] = 1
     with pytest.raises(SystemExit, match="did not confirm all"):
         bench(Path(), "load", options)
+
+
+def test_a_terminated_run_leaves_no_process() -> None:
+    """Its networks are detached, so they would go on, and disturb later measurements."""
+    # as scripts/bench_compare runs scripts/bench
+    words = [sys.executable, str(SCRIPTS / "bench"), "--only", "finality", "--samples", "1000"]
+    outer = f"import networks; networks.clean_up_at_signals(); networks.output({words!r})"
+    settings = os.environ | {"EVMESH_BENCH": "1", "PYTHONPATH": str(SCRIPTS), "MARK_OF_TEST": str(os.getpid())}
+
+    def marked() -> list[psutil.Process]:
+        found = psutil.process_iter(["environ"])
+        return [one for one in found if (one.info["environ"] or {}).get("MARK_OF_TEST") == str(os.getpid())]
+
+    with subprocess.Popen([sys.executable, "-c", outer], env=settings) as run:
+        try:
+            until = time.monotonic() + 120
+            while len(marked()) < 7:  # two scripts, four nodes and a companion
+                assert run.poll() is None
+                assert time.monotonic() < until
+                time.sleep(0.2)
+            run.terminate()
+            assert run.wait(120) == 128 + signal.SIGTERM
+            until = time.monotonic() + 10
+            while marked() and time.monotonic() < until:
+                time.sleep(0.2)
+            assert not marked()
+        finally:
+            for process in marked():
+                with suppress(psutil.Error):
+                    process.kill()
