@@ -10,20 +10,22 @@ from evmesh.node.types.decisions import KeptBlock
 from evmesh.node.types.invalid import InvalidTransaction
 
 GAS_OF_SENDER: Final = 3000
-"""As for ecrecover: what the check of a transaction costs."""
-BLOB_GAS_MAX: Final = 2**29
+"""Recovering a transaction's sender takes as long as ecrecover, which costs this much."""
+EXCESS_BLOB_GAS_MAX: Final = 2**29
 """The blob base fee grows exponentially with the excess. Up to here it fits into 256 bits in every fork."""
 
 
 def problem_with(kept: KeptBlock) -> str:
-    """Why nodes could not show this block, or not build the next one. Empty if there is no such reason."""
+    """Why nodes cannot keep this block or build on it. Empty if they can."""
     header, transactions = kept.block.header, kept.block.transactions
+    if header.gas_used and header.gas_limit < 2:  # the next base fee is divided by half of the gas limit
+        return f"it has used gas, but its gas limit is {header.gas_limit}"
+    blob_gas = (header.excess_blob_gas or 0) + (header.blob_gas_used or 0)
     for name, value, maximum in (
         ("number", header.number, 2**63 - 1),
         ("timestamp", header.timestamp, 2**63 - 1),
-        ("gasUsed", header.gas_used, 2**64 - 1 if header.gas_limit > 1 else 0),  # the fee divides by half the limit
         ("baseFeePerGas", header.base_fee_per_gas or 0, 2**192),  # the next one must fit into 256 bits
-        ("excessBlobGas plus blobGasUsed", (header.excess_blob_gas or 0) + (header.blob_gas_used or 0), BLOB_GAS_MAX),
+        ("excessBlobGas plus blobGasUsed", blob_gas, EXCESS_BLOB_GAS_MAX),
     ):
         if value > maximum:
             return f"{name} is {value}, more than {maximum}"
@@ -43,7 +45,7 @@ def has_no_gaps(chain: Chain, head: Header) -> bool:
     while (parent := chain.header_by_hash(header.parent_hash)) is not None:
         if header.number != parent.number + 1:
             return False
-        if chain.store.canonical_hash(parent.number) == parent.hash:
+        if chain.store.canonical_hash(parent.number) == header.parent_hash:
             break
         header = parent
     return True

@@ -240,7 +240,7 @@ class ConsensusDriver:
         return self._judge_at_once(peer, payload, then=then) or IGNORE("too large without its transactions")
 
     def has_valid_size(self, payload: bytes) -> bool:
-        """Whether a peer could send this message whole. Its signed part must be valid."""
+        """Whether a completed message is within the size limits for whole ones. The codec knows those of its engine."""
         try:
             self._codec.claim(payload)
         except MalformedMessage:

@@ -133,7 +133,10 @@ class Gossip:
         self._work.ring()
 
     def fetch(self, node_id: NodeId, topic: str, name: MessageId) -> None:
-        """Fetch a message whose parts have failed. The id may be a lie, so others that announced it are asked first."""
+        """Fetch a whole message, because the node could not complete the parts that a peer sent.
+
+        That peer may have lied about the id. So the node first asks other peers that have announced it.
+        """
         self._missing.give_up(name, node_id)
         peer = self._peers.get(node_id)
         if peer is not None:

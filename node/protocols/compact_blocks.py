@@ -85,6 +85,8 @@ class _Compact:
 
 
 class _Limits(NamedTuple):
+    """What is left of one peer's TRIES and COMPLETED_BYTES."""
+
     tries: TokenBucket
     completed_bytes: TokenBucket
 

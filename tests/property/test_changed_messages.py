@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 import random
-from collections import Counter
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any, get_args
@@ -57,7 +56,7 @@ class Garbler:
     """Hands n0 changed copies before each message, when it still wants that message. Changes half of the answers."""
 
     def __init__(self, network: Simulation, chance: random.Random) -> None:
-        self.sent: Counter[str] = Counter()
+        self.topics: set[str] = set()
         self._network, self._chance = network, chance
         self._switch: Any = network.nodes["n0"].switch
         self._latest: dict[tuple[str, int], bytes] = {("", 0): b""}
@@ -76,7 +75,7 @@ class Garbler:
         for _ in range(COPIES.get(topic, 4)):
             other = self._chance.choice(list(self._switch.gossip._handlers)) if self._chance.random() < 0.3 else topic
             changed = payload if other != topic and self._chance.random() < 0.5 else self._changed(payload)
-            self.sent[other] += 1
+            self.topics.add(other)
             self._receive(other, sender, changed, name and message_id(other, changed))
         self._receive(topic, sender, payload, name)
 
@@ -118,8 +117,8 @@ def test_no_message_stops_a_node(kind: str, seed: int, monkeypatch: pytest.Monke
             network.world.run(garbler.ask(), on="n1")
             network.run_for(1000)
         garbler.stop()
-        assert set(garbler.sent) == set(network.nodes["n0"].switch.gossip._handlers)
-        if kind != "dev":  # there blocks wait for transactions
+        assert garbler.topics == set(network.nodes["n0"].switch.gossip._handlers)
+        if kind != "dev":  # a development chain makes no blocks without transactions
             assert network.run_until_height(network.height("n1") + 2)
         assert "n0" in network.live()
         network.check_same_chains()

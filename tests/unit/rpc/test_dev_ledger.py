@@ -417,3 +417,12 @@ async def test_blocks_of_a_dump_that_cannot_be_stored_are_left_out(
     await dev.ask("anvil_loadState", "0x" + json.dumps(known).encode().hex())
     assert (await latest(dev))["number"] == "0x0"
     assert any("left out" in line for line in dev.lines)
+
+
+async def test_blocks_of_a_dump_with_a_gap_in_their_numbers_are_left_out(dev: Any) -> None:
+    known = json.loads(Path(__file__).with_name("anvil_dump.json").read_bytes())
+    last = max(known["blocks"], key=lambda block: int(block["header"]["number"], 16))
+    last["header"]["number"], last["transactions"] = "0x9", []
+    await dev.ask("anvil_loadState", "0x" + json.dumps(known).encode().hex())
+    assert (await latest(dev))["number"] == "0x0"
+    assert any("block 9 does not follow" in line for line in dev.lines)
