@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import field, replace
-from typing import Any
+from typing import Any, Final
 
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.genesis import Genesis
@@ -35,6 +35,9 @@ from evmesh.node.types.decisions import (
     Write,
     decode_position,
 )
+
+TIME_JUMP_MAX: Final = 2**62
+"""Timestamps jump up to this Unix time, and then grow by one in each block. So they never exceed a header's 64 bits."""
 
 
 class Refused(ValueError):
@@ -232,10 +235,17 @@ def time_at(settings: Settings, clock: int) -> int:
     return settings.time + max(0, clock - settings.since)
 
 
-def next_timestamp(parent: Header, settings: Settings, clock: int) -> int:
-    """The timestamp of the block after ``parent``, made when the node's clock shows ``clock``."""
+def next_timestamp(parent: Header, settings: Settings, clock: int, step: int = 0) -> int:
+    """The timestamp of the block after ``parent``, made when the node's clock shows ``clock``.
+
+    ``step``: the seconds between the blocks of one order, in place of those in the settings.
+    """
     if settings.next_time is not None:
-        return max(settings.next_time, parent.timestamp + 1)
-    if settings.time_step:
-        return parent.timestamp + settings.time_step
-    return max(parent.timestamp + 1, time_at(settings, clock))
+        return nearest_timestamp(parent, settings.next_time)
+    seconds = step or settings.time_step
+    return nearest_timestamp(parent, parent.timestamp + seconds if seconds else time_at(settings, clock))
+
+
+def nearest_timestamp(parent: Header, wanted: int) -> int:
+    """The timestamp nearest to ``wanted`` that a block after ``parent`` may have."""
+    return max(parent.timestamp + 1, min(wanted, TIME_JUMP_MAX))

@@ -24,7 +24,6 @@ def problem_with(kept: KeptBlock) -> str:
     for name, value, maximum in (
         ("number", header.number, 2**63 - 1),
         ("timestamp", header.timestamp, 2**63 - 1),
-        ("baseFeePerGas", header.base_fee_per_gas or 0, 2**192),  # the next one must fit into 256 bits
         ("excessBlobGas plus blobGasUsed", blob_gas, EXCESS_BLOB_GAS_MAX),
     ):
         if value > maximum:

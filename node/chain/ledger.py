@@ -23,6 +23,7 @@ from evmesh.node.chain.carry_out import (
     after_blocks,
     carry_out,
     first_position,
+    nearest_timestamp,
     next_timestamp,
     time_at,
 )
@@ -252,11 +253,10 @@ class Ledger:
         settings, parent, clock = self.position.settings, self._chain.head, self._clock()
         blocks: list[Block] = []
         for index in range(order.blocks):
-            stepped = parent.timestamp + order.step if index and order.step else 0
             randao = settings.prev_randao
             coinbase = settings.coinbase
             chosen = PayloadAttributes(
-                timestamp=stepped or next_timestamp(parent, settings, clock),
+                timestamp=next_timestamp(parent, settings, clock, order.step if index else 0),
                 prev_randao=keccak256(attributes.prev_randao + bytes((index,))) if randao is None else _word(randao),
                 coinbase=attributes.coinbase if coinbase is None else Address(_word(coinbase)[12:]),
                 parent_beacon_block_root=parent.hash,
@@ -307,9 +307,13 @@ class Ledger:
         for block in content.blocks:
             if block.header.parent_hash != parent.hash:
                 return PayloadStatus(valid=False, reason="UNKNOWN_PARENT", facts={"ours": parent.hash})
-            if wanted is not None and block.header.timestamp != max(wanted, parent.timestamp + 1):
-                timestamps: dict[str, object] = {"header": block.header.timestamp, "ours": wanted}
+            timestamp = block.header.timestamp
+            if wanted is not None and timestamp != nearest_timestamp(parent, wanted):
+                timestamps: dict[str, object] = {"header": timestamp, "ours": wanted}
                 return PayloadStatus(valid=False, reason="NOT_THE_TIME_THAT_WAS_SET", facts=timestamps)
+            if timestamp > (latest := nearest_timestamp(parent, timestamp)):
+                timestamps = {"header": timestamp, "maximum": latest}
+                return PayloadStatus(valid=False, reason="TIME_TOO_FAR_AHEAD", facts=timestamps)
             status = await self._chain.new_payload(block)
             if not status.valid:
                 return status

@@ -6,6 +6,7 @@ from functools import lru_cache
 from typing import Final
 
 from evmesh.node.evm.spec import GAS_PER_BLOB, BlobRules, Spec
+from evmesh.node.primitives.scalars import U256_MAX
 from evmesh.node.types.blocks import Header
 
 BASE_FEE_CHANGE_DENOMINATOR: Final = 8
@@ -24,7 +25,8 @@ def base_fee(parent: Header) -> int:
         return fee
     if parent.gas_used > target:
         change = fee * (parent.gas_used - target) // target // BASE_FEE_CHANGE_DENOMINATOR
-        return fee + max(change, 1)
+        # a header holds no more; only the free transactions of a development chain can fill a block at that fee
+        return min(fee + max(change, 1), U256_MAX)
     change = fee * (target - parent.gas_used) // target // BASE_FEE_CHANGE_DENOMINATOR
     return max(fee - change, 0)
 

@@ -143,7 +143,7 @@ def every_order(head: Block) -> list[Order]:
 
 @pytest.mark.parametrize("seed", range(SEEDS))
 def test_no_order_stops_a_node(seed: int) -> None:
-    """A peer can order what JSON-RPC would refuse. That may ruin the chain, but all nodes must run and agree."""
+    """A peer can order what JSON-RPC would refuse. All nodes must still run, agree and make blocks."""
     chance = random.Random(seed)
     with Simulation(seed, blueprint=make_blueprint(seed, dev=True)) as network:
         network.start()
@@ -160,6 +160,7 @@ def test_no_order_stops_a_node(seed: int) -> None:
             payload = chance.choice(payloads)
             network.world.run(send(chance.choice((payload, changed_message(payload, payloads, chance)))), on="n1")
             network.run_for(100)
+        network.rpc("n0", "anvil_mine", 2)
         assert len(network.live()) == 4
         assert network.run_until(lambda: len({node.chain.head.hash for node in network.nodes.values()}) == 1, 5000)
         network.check_same_chains()

@@ -1,4 +1,4 @@
-"""Four nodes of a development chain go on after the blocks of another chain, or leave these blocks out."""
+"""Four nodes of a development chain go on after extreme settings, and after the blocks of another chain."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import pytest
 
 from evmesh.network.simulator.blueprint import make_blueprint
 from evmesh.network.simulator.simulation import Simulation
+from evmesh.node.primitives.scalars import U256_MAX
 from evmesh.node.protocols.orders import ORDERS
 from evmesh.node.types.blocks import Block, changed
 from evmesh.node.types.decisions import ORDER_ID_BYTES, Adopt, Change, Keep, KeptBlock, Mine, Order, Ordered, Reset
@@ -58,6 +59,28 @@ def test_a_peer_cannot_order_a_gas_limit_that_only_proposers_accept() -> None:
     with Network() as network:
         network.order(Change((("gas_limit", 1),)), Mine())
         assert (network.heights, network.chain.head.gas_limit) == ({1}, 5000)
+
+
+@pytest.mark.parametrize("value", [2**64 - 1, 2**256 - 1])
+@pytest.mark.parametrize("setting", ["time", "next_time", "time_step"])
+def test_a_peer_cannot_order_a_time_after_which_no_block_is_valid(setting: str, value: int) -> None:
+    with Network() as network:
+        network.order(Change(((setting, value), ("since", 0))), Mine(2, 2**40 - 1), Mine())
+        assert network.heights == {3}
+        network.order(Reset())
+        assert network.heights == {0}
+
+
+def test_the_base_fee_stops_at_the_largest_that_a_header_can_hold() -> None:
+    """Impersonated accounts pay nothing, so they can fill a block at any base fee."""
+    sender = "0x" + "11" * 20
+    with Network() as network:
+        network.rpc("n0", "anvil_setBlockGasLimit", 30_000)
+        network.rpc("n0", "anvil_impersonateAccount", sender)
+        network.rpc("n0", "anvil_setNextBlockBaseFeePerGas", hex(U256_MAX))
+        network.rpc("n0", "eth_sendTransaction", {"from": sender, "to": sender, "gas": 21_000})
+        network.order(Mine())
+        assert (network.heights, network.chain.head.base_fee_per_gas) == ({2}, U256_MAX)
 
 
 @pytest.mark.parametrize("fault", ["gas used", "signature", "receipts", "height"])

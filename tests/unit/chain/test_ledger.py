@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
+
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.feed import NewHead
 from evmesh.node.chain.genesis import genesis_from_json
@@ -172,6 +174,22 @@ async def test_many_blocks_in_one_decision_and_back_again() -> None:
     assert (last.number, last.gas_limit, last.timestamp) == (5, 9_000_000, first.timestamp + 40)
     assert await order(nodes, Rollback(3)) == 1
     assert nodes[1].chain.head.number == 2
+
+
+@pytest.mark.parametrize(
+    ("wanted", "chosen", "reason"),
+    [(None, 2**64 - 1, "TIME_TOO_FAR_AHEAD"), (2**33, 2**33 + 1, "NOT_THE_TIME_THAT_WAS_SET")],
+)
+async def test_voters_refuse_a_block_with_the_last_timestamp_or_another_than_users_set(
+    wanted: int | None, chosen: int, reason: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    liar, voter = Node(), Node()
+    await order([liar, voter], Change((("next_time", wanted),)))
+    with monkeypatch.context() as lying:
+        lying.setattr("evmesh.node.chain.ledger.next_timestamp", lambda *_: chosen)
+        decision = await build(liar, transfer(0, 0))
+    status = await voter.ledger.new_payload(decision)
+    assert (status.valid, status.reason) == (False, reason)
 
 
 async def test_a_limit_of_transactions_in_a_block() -> None:

@@ -395,7 +395,6 @@ async def test_a_dump_of_anvil_brings_its_blocks_and_transactions(dev: Any, rpc:
         ("header", {"gasLimit": "0x1", "gasUsed": "0x5"}),
         ("header", {"timestamp": hex(2**64 - 1)}),
         ("header", {"number": hex(2**64 - 1)}),
-        ("header", {"baseFeePerGas": hex(2**256 - 1)}),
         ("header", {"excessBlobGas": hex(2**31)}),
         ("transaction", {"r": "0x0"}),
         ("transaction", {"nonce": "0x1" + "0" * 16}),
@@ -417,6 +416,17 @@ async def test_blocks_of_a_dump_that_cannot_be_stored_are_left_out(
     await dev.ask("anvil_loadState", "0x" + json.dumps(known).encode().hex())
     assert (await latest(dev))["number"] == "0x0"
     assert any("left out" in line for line in dev.lines)
+
+
+async def test_the_chain_goes_on_after_a_dump_with_the_largest_base_fee(dev: Any) -> None:
+    known = json.loads(Path(__file__).with_name("anvil_dump.json").read_bytes())
+    last = known["blocks"][-1]
+    last["header"].update(baseFeePerGas=hex(2**256 - 1), gasUsed=last["header"]["gasLimit"])
+    known["blocks"] = [last | {"transactions": []}]
+    await dev.ask("anvil_loadState", "0x" + json.dumps(known).encode().hex())
+    await dev.ask("evm_mine")
+    block = await latest(dev)
+    assert (block["number"], block["baseFeePerGas"]) == ("0x5", hex(2**256 - 1))
 
 
 async def test_blocks_of_a_dump_with_a_gap_in_their_numbers_are_left_out(dev: Any) -> None:
