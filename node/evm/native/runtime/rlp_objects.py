@@ -110,7 +110,7 @@ def write_number(python: Python, item: ptr, end: ptr) -> ptr:
     value: i64 = ask(python.to_number, rest, u64(overflow))
     while unlikely(load32(overflow) == 1):
         if not exact or start - python.room < 32:  # a subclass could run Python when it is shifted
-            return ptr(0)
+            break
         start = start - 8
         store64(start, 0, swap_bytes(u64(ask(python.low_bits, rest))))
         shifted: ptr = ptr(ask(python.shift_right, rest, python.sixty_four))

@@ -284,3 +284,13 @@ def test_a_sender_is_left_to_python_if_the_encoding_is_too_long_or_none() -> Non
     for raw in (long, *broken, b"\2" + rlp.encode((0, 2**256, 1)), None, bytearray(short)):
         assert compiled().recover_sender(raw) is None
     assert compiled().recover_sender(short) == transactions.decode(long).sender == secp256k1.address_of_private_key(key)
+
+
+def test_a_large_number_at_the_end_of_the_room_leaves_nothing_behind() -> None:
+    encode = compiled().encode
+    item = [2**500, bytes(object_functions.ROOM_BYTES - 50)]
+    assert encode(item) == rlp.encode_plainly(item)
+    before = sys.getallocatedblocks()
+    for _ in range(2000):
+        encode(item)
+    assert sys.getallocatedblocks() - before < 1000
