@@ -36,7 +36,7 @@ from evmesh.node.primitives import rlp
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Hash32
 from evmesh.node.runtime.runtime import Runtime
-from evmesh.node.state.view import StateView
+from evmesh.node.state.view import StateView, is_state_root
 from evmesh.node.storage.database import Batch, Database
 from evmesh.node.telemetry.logs import Log
 from evmesh.node.trie.nodes import NodeSource
@@ -356,10 +356,10 @@ class Chain:
 
     def has_state(self, header: Header) -> bool:
         """Whether the state after a block is there. Blocks from anvil_loadState have none."""
-        if not self._views.with_grounds or self.pinned is not None:
+        if not self._views.with_grounds or self.pinned is not None or header.hash == self.head.hash:
             return True
         root = self.ground(header).root
-        if root != self._root_found and self._views.nodes_of(root)(root) is not None:
+        if root != self._root_found and is_state_root(root, self._views.nodes_of(root)):
             self._root_found = root
         return root == self._root_found or root == EMPTY_TRIE_ROOT
 

@@ -9,8 +9,9 @@ from evmesh.node.crypto.hashes import EMPTY_KECCAK, EMPTY_TRIE_ROOT, keccak256
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.state.account import Account, decode_account
+from evmesh.node.trie.compiled import KEY_BYTES
 from evmesh.node.trie.node_cache import NodeCache
-from evmesh.node.trie.nodes import NodeSource
+from evmesh.node.trie.nodes import MalformedNode, MissingNode, NodeSource
 from evmesh.node.trie.trie import Trie
 
 
@@ -66,6 +67,20 @@ def account_key(address: Address) -> Hash32:
 def slot_key(slot: int) -> Hash32:
     """The key of a slot in a storage trie."""
     return keccak256(slot.to_bytes(32, "big"))
+
+
+def is_state_root(root: Hash32, nodes: NodeSource) -> bool:
+    """Whether ``root`` is that of a stored state with accounts, and not the hash of another entry among the nodes.
+
+    Check a root from outside before you read at it, because compiled code takes each entry for a valid node. Only from
+    the root of a state does a whole key lead to an account.
+    """
+    try:
+        key, value = next(Trie(root, nodes).items(), (b"", b""))
+        decode_account(value)
+    except (MissingNode, MalformedNode, rlp.RLPError):
+        return False
+    return len(key) == KEY_BYTES
 
 
 class TrieView:

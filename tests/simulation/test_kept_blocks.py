@@ -9,10 +9,22 @@ import pytest
 
 from evmesh.network.simulator.blueprint import make_blueprint
 from evmesh.network.simulator.simulation import Simulation
+from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.primitives.scalars import U256_MAX
 from evmesh.node.protocols.orders import ORDERS
 from evmesh.node.types.blocks import Block, changed
-from evmesh.node.types.decisions import ORDER_ID_BYTES, Adopt, Change, Keep, KeptBlock, Mine, Order, Ordered, Reset
+from evmesh.node.types.decisions import (
+    ORDER_ID_BYTES,
+    Adopt,
+    Change,
+    Keep,
+    KeptBlock,
+    Mine,
+    Order,
+    Ordered,
+    Reset,
+    Rollback,
+)
 from evmesh.node.types.receipts import EMPTY_BLOOM, Receipt
 from tests.builders import transfer
 
@@ -81,6 +93,32 @@ def test_the_base_fee_stops_at_the_largest_that_a_header_can_hold() -> None:
         network.rpc("n0", "eth_sendTransaction", {"from": sender, "to": sender, "gas": 21_000})
         network.order(Mine())
         assert (network.heights, network.chain.head.base_fee_per_gas) == ({2}, U256_MAX)
+
+
+@pytest.mark.parametrize("entry", ["address", "storage root", "inner node"])
+def test_a_kept_block_has_no_state_if_its_root_is_another_entry_of_the_database(entry: str) -> None:
+    """Compiled code takes each entry for a valid node. This address reads as a list with an item of 2^62 bytes."""
+    account = "0xc5ff3f" + "11" * 17
+    with Network() as network:
+        network.rpc("n0", "anvil_setNonce", account, 1)
+        network.rpc("n0", "anvil_setStorageAt", account, 1, "0x" + "ab" * 32)
+        network.rpc("n0", "evm_mine")
+        proof = network.rpc("n0", "eth_getProof", account, [], "latest")
+        root = {
+            "address": keccak256(bytes.fromhex(account[2:])),
+            "storage root": bytes.fromhex(proof["storageHash"][2:]),
+            "inner node": keccak256(bytes.fromhex(proof["accountProof"][1][2:])),
+        }[entry]
+        assert network.chain.store.node(root) is not None
+        older = network.foreign_block(state_root=root)
+        newer = network.foreign_block(parent_hash=older.hash, number=8)
+        network.order(Keep((KeptBlock(older, ()), KeptBlock(newer, ()))), Adopt(newer.hash))
+        assert not network.chain.has_state(older.header)
+        with pytest.raises(Exception, match="the state of block 7 is not available"):
+            network.rpc("n0", "eth_getBalance", account, "0x7")
+        network.order(Rollback(1), Mine())
+        assert network.heights == {9}
+        assert network.rpc("n0", "eth_getTransactionCount", account, "0x8") == "0x1"
 
 
 @pytest.mark.parametrize("fault", ["gas used", "signature", "receipts", "height"])

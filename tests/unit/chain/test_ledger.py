@@ -21,7 +21,10 @@ from evmesh.node.storage import schema
 from evmesh.node.storage.database import Batch, Database, MemoryDatabase
 from evmesh.node.types.blocks import Block
 from evmesh.node.types.decisions import (
+    Adopt,
     Change,
+    Keep,
+    KeptBlock,
     Mine,
     Order,
     Ordered,
@@ -275,3 +278,6 @@ async def test_a_chain_starts_again_from_another_block_and_a_restart_knows_it() 
         assert sender.nonce == 5
     await order(nodes, Reset())
     assert {node.chain.head.hash for node in nodes} == {first.hash}
+    foreign = Block(replace(first, parent_hash=hash_of("foreign"), state_root=hash_of("no state")), ())
+    await order(nodes, Keep((KeptBlock(foreign, ()),)))
+    assert await order(nodes, Adopt(foreign.hash)) == 0, "a forked network keeps no blocks without state"

@@ -1,6 +1,7 @@
 """Reads the nodes of Merkle-Patricia tries (Yellow Paper, appendix D) whose keys have 32 bytes.
 
-Only valid nodes: each comes from the node's own database. ``node/trie`` has the same in Python.
+Only valid nodes: each comes from the node's own database, below a root that the node has computed or checked
+(``state/view.py``). ``node/trie`` has the same in Python.
 """
 
 from __future__ import annotations
