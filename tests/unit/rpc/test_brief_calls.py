@@ -64,7 +64,7 @@ async def brief(rpc: Any, request: pytest.FixtureRequest, monkeypatch: pytest.Mo
     devnet.backend.runtime.workers.close()
 
 
-def body(target: str | None, method: str = "eth_call", **fields: str) -> bytes:
+def body(target: str | None, method: str = "eth_call", **fields: Any) -> bytes:
     call = {"to": target, "gas": hex(1_000_000), **fields}
     return orjson.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": [call]})
 
@@ -164,6 +164,19 @@ async def test_known_contracts(brief: Any, rpc: Any) -> None:
     ):
         told, here, lane = await answers(brief, body("0x" + target.hex(), input=data))
         assert (told, here) == (at_once, lane)
+
+
+@pytest.mark.parametrize(
+    ("accounts", "slots", "at_once"), [(20, 0, True), (21, 0, False), (2, 9, True), (1, 20, False), (3, 6, False)]
+)
+async def test_a_long_access_list_goes_to_the_lane(brief: Any, accounts: int, slots: int, at_once: bool) -> None:
+    keys = [f"0x{slot:064x}" for slot in range(slots)]
+    listed = [{"address": f"0x{1_000 + number:040x}", "storageKeys": keys} for number in range(accounts)]
+    told, here, lane = await answers(brief, body("0x" + "a1" * 20, accessList=listed))
+    assert (told, here) == (at_once, lane)
+    estimate = brief.dispatcher.begin(body("0x" + "a1" * 20, "eth_estimateGas", accessList=listed))
+    assert iscoroutine(estimate) is (not at_once or isinstance(brief.backend.vm, Interpreter))
+    assert "result" in orjson.loads(await estimate if iscoroutine(estimate) else estimate)
 
 
 async def test_the_native_machine_needs_no_other_for_short_calls(
