@@ -17,6 +17,8 @@ import orjson
 
 from evmesh.node.chain.feed import NewHead
 from evmesh.node.chain.transaction_index import Location
+from evmesh.node.evm.frame import GasFloorReached
+from evmesh.node.evm.machine import VirtualMachine
 from evmesh.node.evm.tracers.calls_to import CallsTo
 from evmesh.node.evm.tracers.failed_calls import CallsOnly
 from evmesh.node.evm.tracers.failure_tracer import CALLS_MAX, FailureTracer
@@ -26,11 +28,12 @@ from evmesh.node.execution.calls import CallRequest
 from evmesh.node.execution.overrides import BlockOverrides
 from evmesh.node.execution.tracing import trace_call, trace_transaction
 from evmesh.node.rpc.api import Api
+from evmesh.node.rpc.brief_calls import BriefMachine
 from evmesh.node.rpc.call_parameters import StateOverrides
 from evmesh.node.rpc.debug import find_transaction, make_replay, replayed, run_replay
 from evmesh.node.rpc.dev_console import CONSOLE, NAME, text_of
 from evmesh.node.rpc.errors import EXECUTION_REVERTED, RpcError
-from evmesh.node.rpc.eth_calls import call_setup
+from evmesh.node.rpc.eth_calls import call_setup, check_chain
 from evmesh.node.rpc.methods import Method
 from evmesh.node.rpc.parameters import BlockId, Tag
 from evmesh.node.rpc.work_lane import Deadline
@@ -49,8 +52,9 @@ BRIEF_STEPS_MAX: Final = 2_000
 TIME_MS_MAX: Final = 5_000
 """For executing a request again. The client waits for its answer until then."""
 
-Traced = Callable[[TransactionTracer, Deadline, bool], Callable[[], Any]]
-"""Prepares to execute a call or transaction again. The flag: whether to skip the tracer's view of each instruction."""
+Wrap = Callable[[VirtualMachine], VirtualMachine]
+Traced = Callable[[TransactionTracer, Deadline, Wrap], Callable[[], Any]]
+"""Prepares to execute a call or transaction again. A call runs on the wrapped machine."""
 
 
 async def after_sending(api: Api, tx: Transaction) -> None:
@@ -111,7 +115,7 @@ def _showing(api: Api, tx: Transaction, location: Location) -> Coroutine[Any, An
     if not failed and not _may_speak(api, tx):
         return None
 
-    def traced(tracer: TransactionTracer, deadline: Deadline, calls_only: bool) -> Callable[[], Any]:
+    def traced(tracer: TransactionTracer, deadline: Deadline, wrap: Wrap) -> Callable[[], Any]:
         block, index = find_transaction(api, tx.hash)
         return partial(trace_transaction, make_replay(api, block, deadline), index, tracer)
 
@@ -174,11 +178,10 @@ def _call(
     state: StateOverrides | None = None,
     changes: BlockOverrides | None = None,
 ) -> Traced:
-    def traced(tracer: TransactionTracer, deadline: Deadline, calls_only: bool) -> Callable[[], Any]:
+    def traced(tracer: TransactionTracer, deadline: Deadline, wrap: Wrap) -> Callable[[], Any]:
+        check_chain(request, api.backend.chain.chain_id)  # such a call never ran, so it may be a long one
         setup = call_setup(api, block, state, changes, deadline)
-        context = setup.context
-        if calls_only:
-            context = replace(context, vm=CallsOnly(context.vm))
+        context = replace(setup.context, vm=wrap(setup.context.vm))
         return partial(trace_call, request, setup.gas_of(request), JournaledState(setup.view), context, tracer)
 
     return traced
@@ -192,13 +195,20 @@ async def _show(api: Api, traced: Traced, failed: bool, brief: bool, **about: An
     budget = Budget(deadline.passed, (BRIEF_STEPS_MAX if brief else FAILED_STEPS_MAX) if failed else STEPS_MAX)
     said, failures = CallsTo(CONSOLE), FailureTracer(budget)
     tracers: dict[str, TransactionTracer] = {"said": said, "failures": failures}
+
+    def wrap(vm: VirtualMachine) -> VirtualMachine:
+        # An estimate runs again with the gas of a call, and its code may do much more with that.
+        return BriefMachine(vm if failed else CallsOnly(vm), api.brief.gas_max) if brief else vm
+
     try:
-        work = traced(MuxTracer(tracers if failed else {"said": said}, budget), deadline, brief and not failed)
+        work = traced(MuxTracer(tracers if failed else {"said": said}, budget), deadline, wrap)
         if brief:
             run_replay(work)
         else:
             await replayed(api, work)
         calls = failures.result()
+    except GasFloorReached:
+        return await _show(api, traced, failed, False, **about)
     except RpcError as error:
         if brief:  # it has more instructions than that
             return await _show(api, traced, failed, False, **about)

@@ -17,8 +17,11 @@ from evmesh.node.chain.feed import NewHead
 from evmesh.node.chain.ledger import Ledger
 from evmesh.node.consensus.assembly import instant_driver
 from evmesh.node.crypto.hashes import keccak256
+from evmesh.node.evm.native.machine import NativeUnavailable, load_machine
 from evmesh.node.evm.opcodes import Opcode
+from evmesh.node.rpc import dev_shown
 from evmesh.node.rpc.api import make_api
+from evmesh.node.rpc.debug import replayed
 from evmesh.node.rpc.dev_console import CONSOLE, text_of
 from evmesh.node.rpc.service import make_dispatcher
 from evmesh.node.telemetry.metrics import Metrics
@@ -328,6 +331,42 @@ async def test_calls_also_speak_once_and_say_where_they_fail(dev: Any, rpc: Any)
     await dev.ask("hardhat_setLoggingEnabled", False)
     await dev.ask("eth_call", {"to": TOKEN}, "latest")
     assert told() == []
+
+
+@pytest.mark.parametrize("method", ["eth_call", "eth_estimateGas"])
+async def test_a_call_for_another_chain_is_not_executed_for_the_log(dev: Any, method: str) -> None:
+    speaks = call_operation(Opcode.STATICCALL, CONSOLE, data=(0, 36))
+    await dev.ask("anvil_setCode", TOKEN, "0x" + program(speaks).hex())
+    dev.lines.clear()
+    await dev.error(method, {"to": TOKEN, "chainId": "0x5"})
+    assert [line for line in dev.lines if "console.log" in line] == []
+    assert any("call failed" in line and "chainId does not match" in line for line in dev.lines)
+
+
+@pytest.fixture
+def native(rpc: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Only the native machine estimates on the event loop."""
+    try:
+        vm = load_machine()
+    except NativeUnavailable as error:
+        pytest.skip(str(error))
+    monkeypatch.setattr(rpc, "Interpreter", lambda: vm)
+
+
+@pytest.mark.usefixtures("native")
+@pytest.mark.parametrize(("hashed", "in_worker"), [(32, 0), (2**20, 1)])
+async def test_a_failed_estimate_that_is_long_with_more_gas_runs_again_in_a_worker(
+    dev: Any, monkeypatch: pytest.MonkeyPatch, hashed: int, in_worker: int
+) -> None:
+    """An estimate has the gas of a block at most. For the log it runs again as a call, which has more."""
+    reverts = operation(Opcode.REVERT, 0, 0)
+    has_more = program(push(int((await latest(dev))["gasLimit"], 16)), Opcode.GAS, Opcode.GT)
+    start = program(has_more, push(len(has_more) + 3 + len(reverts)), Opcode.JUMPI, reverts, Opcode.JUMPDEST)
+    await dev.ask("anvil_setCode", TOKEN, "0x" + (start + operation(Opcode.KECCAK256, 0, hashed)).hex())
+    runs: list[int] = []
+    monkeypatch.setattr(dev_shown, "replayed", lambda *given: runs.append(1) or replayed(*given))
+    await dev.error("eth_estimateGas", {"to": TOKEN})
+    assert len(runs) == in_worker
 
 
 async def test_a_dump_brings_its_blocks_and_transactions(dev: Any, rpc: Any) -> None:
