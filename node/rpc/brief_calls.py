@@ -43,8 +43,8 @@ GAS_MAX_ON_DEMAND: Final = 200_000
 EXECUTIONS_MAX: Final = 10
 """For one estimate. Most need two to seven, and only the first one reads the state."""
 DATA_BYTES_MAX: Final = 4_096
-LISTED_MAX: Final = 20
-"""Accounts and slots of an access list. The native machine reads them all before GAS_MAX begins to count."""
+ACCESSES_MAX: Final = 20
+"""The accounts and slots that an access list may name. The native machine reads them all before the code starts."""
 CREDIT_MS_MAX: Final = 40
 SHARE: Final = 0.9
 """Share of the event loop's time that short calls may use in the long run; CREDIT_MS_MAX can be used at once."""
@@ -120,10 +120,10 @@ def _kind(request: CallRequest) -> tuple[Address | None, bytes]:
     return request.to, request.data[:4] if request.to is not None else keccak256(request.data)
 
 
-def _lists_too_much(request: CallRequest) -> bool:
-    """Whether the call has authorizations or a long access list. GAS_MAX does not limit the work for them."""
-    listed = request.access_list
-    return bool(request.authorization_list or (listed and sum([1 + len(slots) for _, slots in listed]) > LISTED_MAX))
+def _is_slow_to_start(request: CallRequest) -> bool:
+    """Whether the call has authorizations or a long access list. GAS_MAX only limits the code that runs after them."""
+    accesses = sum([1 + len(slots) for _, slots in request.access_list])
+    return bool(request.authorization_list) or accesses > ACCESSES_MAX
 
 
 def _a_few(execute: Execute) -> Execute:
@@ -222,7 +222,7 @@ class BriefCalls:
     def may_begin(self, request: CallRequest, may_create: bool = False) -> bool:
         """Whether to run the call on the event loop. If so, call ``ended`` after it."""
         too_much = not may_create if request.to is None else len(request.data) > DATA_BYTES_MAX
-        if too_much or _lists_too_much(request) or (self._long and _kind(request) in self._long):
+        if too_much or _is_slow_to_start(request) or (self._long and _kind(request) in self._long):
             return False
         now_ms = self._clock.monotonic_ms()
         passed_ms = now_ms - self._credited_ms

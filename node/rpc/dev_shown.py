@@ -53,8 +53,9 @@ TIME_MS_MAX: Final = 5_000
 """For executing a request again. The client waits for its answer until then."""
 
 Wrap = Callable[[VirtualMachine], VirtualMachine]
+"""Given the node's machine, returns the machine on which a call runs again."""
 Traced = Callable[[TransactionTracer, Deadline, Wrap], Callable[[], Any]]
-"""Prepares to execute a call or transaction again. A call runs on the wrapped machine."""
+"""Prepares to execute a call or transaction again. Transactions ignore ``Wrap``: their receipts tell their gas."""
 
 
 async def after_sending(api: Api, tx: Transaction) -> None:
@@ -179,7 +180,8 @@ def _call(
     changes: BlockOverrides | None = None,
 ) -> Traced:
     def traced(tracer: TransactionTracer, deadline: Deadline, wrap: Wrap) -> Callable[[], Any]:
-        check_chain(request, api.backend.chain.chain_id)  # such a call never ran, so it may be a long one
+        # The node refuses a call for another chain without running it, so it must not run for the log either.
+        check_chain(request, api.backend.chain.chain_id)
         setup = call_setup(api, block, state, changes, deadline)
         context = replace(setup.context, vm=wrap(setup.context.vm))
         return partial(trace_call, request, setup.gas_of(request), JournaledState(setup.view), context, tracer)
@@ -197,8 +199,10 @@ async def _show(api: Api, traced: Traced, failed: bool, brief: bool, **about: An
     tracers: dict[str, TransactionTracer] = {"said": said, "failures": failures}
 
     def wrap(vm: VirtualMachine) -> VirtualMachine:
-        # An estimate runs again with the gas of a call, and its code may do much more with that.
-        return BriefMachine(vm if failed else CallsOnly(vm), api.brief.gas_max) if brief else vm
+        if not brief:
+            return vm
+        # The second run can be longer than the first: it gets the gas limit of a call, and an estimate had less.
+        return BriefMachine(vm if failed else CallsOnly(vm), api.brief.gas_max)
 
     try:
         work = traced(MuxTracer(tracers if failed else {"said": said}, budget), deadline, wrap)

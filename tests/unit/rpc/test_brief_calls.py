@@ -10,12 +10,11 @@ import orjson
 import pytest
 
 from evmesh.node.evm.interpreter import Interpreter
-from evmesh.node.evm.machine import VirtualMachine
-from evmesh.node.evm.native.machine import NativeUnavailable, load_machine
 from evmesh.node.primitives.scalars import Address
 from evmesh.node.rpc import brief_calls
 from evmesh.node.rpc.brief_calls import CREDIT_MS_MAX, LONG_KEPT, BriefCalls, BriefMachine
 from evmesh.node.rpc.call_parameters import call_request
+from tests.unit.evm.conftest import native_machine as native_machine
 
 CODES = {
     "a1": "5a5f5260205ff3",  # returns the gas that is left
@@ -40,18 +39,10 @@ CODES = {
 """By the first byte of their addresses."""
 
 
-@pytest.fixture(scope="module")
-def native() -> VirtualMachine:
-    try:
-        return load_machine()
-    except NativeUnavailable as error:
-        pytest.skip(str(error))
-
-
 @pytest.fixture(params=["plain", "native"])
 async def brief(rpc: Any, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Any]:
     if request.param == "native":
-        vm = request.getfixturevalue("native")
+        vm = request.getfixturevalue("native_machine")
         monkeypatch.setattr(rpc, "Interpreter", lambda: vm)
     state = {"0x" + key * 20: {"code": "0x" + code, "balance": "0x0"} for key, code in CODES.items()}
     state["0x" + "c1" * 20] = {"balance": hex(10**18)}

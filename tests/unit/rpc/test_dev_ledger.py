@@ -17,7 +17,6 @@ from evmesh.node.chain.feed import NewHead
 from evmesh.node.chain.ledger import Ledger
 from evmesh.node.consensus.assembly import instant_driver
 from evmesh.node.crypto.hashes import keccak256
-from evmesh.node.evm.native.machine import NativeUnavailable, load_machine
 from evmesh.node.evm.opcodes import Opcode
 from evmesh.node.rpc import dev_shown
 from evmesh.node.rpc.api import make_api
@@ -26,6 +25,7 @@ from evmesh.node.rpc.dev_console import CONSOLE, text_of
 from evmesh.node.rpc.service import make_dispatcher
 from evmesh.node.telemetry.metrics import Metrics
 from evmesh.node.types.decisions import Drop
+from tests.unit.evm.conftest import native_machine as native_machine
 from tests.unit.evm.program import call_operation, operation, program, push
 
 SOMEBODY = "0x" + "ab" * 20
@@ -344,21 +344,17 @@ async def test_a_call_for_another_chain_is_not_executed_for_the_log(dev: Any, me
 
 
 @pytest.fixture
-def native(rpc: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def on_native_machine(rpc: Any, native_machine: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     """Only the native machine estimates on the event loop."""
-    try:
-        vm = load_machine()
-    except NativeUnavailable as error:
-        pytest.skip(str(error))
-    monkeypatch.setattr(rpc, "Interpreter", lambda: vm)
+    monkeypatch.setattr(rpc, "Interpreter", lambda: native_machine)
 
 
-@pytest.mark.usefixtures("native")
+@pytest.mark.usefixtures("on_native_machine")
 @pytest.mark.parametrize(("hashed", "in_worker"), [(32, 0), (2**20, 1)])
 async def test_a_failed_estimate_that_is_long_with_more_gas_runs_again_in_a_worker(
     dev: Any, monkeypatch: pytest.MonkeyPatch, hashed: int, in_worker: int
 ) -> None:
-    """An estimate has the gas of a block at most. For the log it runs again as a call, which has more."""
+    """The contract reverts with the gas of an estimate. With the higher gas of a call it hashes ``hashed`` bytes."""
     reverts = operation(Opcode.REVERT, 0, 0)
     has_more = program(push(int((await latest(dev))["gasLimit"], 16)), Opcode.GAS, Opcode.GT)
     start = program(has_more, push(len(has_more) + 3 + len(reverts)), Opcode.JUMPI, reverts, Opcode.JUMPDEST)
