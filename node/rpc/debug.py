@@ -48,7 +48,7 @@ from evmesh.node.state.account import decode_account
 from evmesh.node.state.commit import commit
 from evmesh.node.state.journal import JournaledState
 from evmesh.node.state.overrides import OverlayView, overridden
-from evmesh.node.state.view import StateView, account_key, slot_key
+from evmesh.node.state.view import StateView, account_key, is_state_root, slot_key
 from evmesh.node.trie.nodes import NodeSource
 from evmesh.node.trie.trie import Trie
 from evmesh.node.types.blocks import Block, decode_block
@@ -123,6 +123,8 @@ def make_replay(
     if parent is None:
         raise refused(f"parent {to_data(block.header.parent_hash)} not found")
     require_state(chain, parent)
+    if state is not None and state != EMPTY_TRIE_ROOT and not is_state_root(state, chain.nodes_at(parent)):
+        raise refused(f"this node has no state with the root {to_data(state)}")
     return Replay(
         block=block,
         view=chain.view_at(parent) if state is None else chain.view_of(state),

@@ -95,30 +95,54 @@ def test_the_base_fee_stops_at_the_largest_that_a_header_can_hold() -> None:
         assert (network.heights, network.chain.head.base_fee_per_gas) == ({2}, U256_MAX)
 
 
-@pytest.mark.parametrize("entry", ["address", "storage root", "inner node"])
-def test_a_kept_block_has_no_state_if_its_root_is_another_entry_of_the_database(entry: str) -> None:
-    """Compiled code takes each entry for a valid node. This address reads as a list with an item of 2^62 bytes."""
-    account = "0xc5ff3f" + "11" * 17
+ACCOUNT = "0xc5ff3f" + "11" * 17
+"""Compiled code takes each entry for a valid node. This address reads as a list with an item of 2^62 bytes."""
+each_entry = pytest.mark.parametrize("entry", ["address", "storage root", "inner node"])
+
+
+def hash_of_other_entry(network: Network, entry: str) -> bytes:
+    network.rpc("n0", "anvil_setNonce", ACCOUNT, 1)
+    network.rpc("n0", "anvil_setStorageAt", ACCOUNT, 1, "0x" + "ab" * 32)
+    network.rpc("n0", "evm_mine")
+    proof = network.rpc("n0", "eth_getProof", ACCOUNT, [], "latest")
+    root = {
+        "address": keccak256(bytes.fromhex(ACCOUNT[2:])),
+        "storage root": bytes.fromhex(proof["storageHash"][2:]),
+        "inner node": keccak256(bytes.fromhex(proof["accountProof"][1][2:])),
+    }[entry]
+    assert network.chain.store.node(root) is not None
+    return root
+
+
+@each_entry
+def test_no_block_is_replayed_on_another_entry_of_the_database(entry: str) -> None:
     with Network() as network:
-        network.rpc("n0", "anvil_setNonce", account, 1)
-        network.rpc("n0", "anvil_setStorageAt", account, 1, "0x" + "ab" * 32)
-        network.rpc("n0", "evm_mine")
-        proof = network.rpc("n0", "eth_getProof", account, [], "latest")
-        root = {
-            "address": keccak256(bytes.fromhex(account[2:])),
-            "storage root": bytes.fromhex(proof["storageHash"][2:]),
-            "inner node": keccak256(bytes.fromhex(proof["accountProof"][1][2:])),
-        }[entry]
-        assert network.chain.store.node(root) is not None
-        older = network.foreign_block(state_root=root)
+        root = "0x" + hash_of_other_entry(network, entry).hex()
+        network.rpc("n0", "eth_sendTransaction", {"from": network.rpc("n0", "eth_accounts")[0], "to": ACCOUNT})
+        raw = network.rpc("n0", "debug_getRawBlock", "latest")
+        before = network.rpc("n0", "eth_getBlockByNumber", "0x1", False)["stateRoot"]
+        for question in (
+            ("evmesh_replayBlock", raw),
+            ("evmesh_computeAccessList", raw),
+            ("evmesh_traceInBlock", raw, "0x0", {}),
+        ):
+            assert network.rpc("n0", *question, None, before) == network.rpc("n0", *question)
+            with pytest.raises(Exception, match=f"this node has no state with the root {root}"):
+                network.rpc("n0", *question, None, root)
+
+
+@each_entry
+def test_a_kept_block_has_no_state_if_its_root_is_another_entry_of_the_database(entry: str) -> None:
+    with Network() as network:
+        older = network.foreign_block(state_root=hash_of_other_entry(network, entry))
         newer = network.foreign_block(parent_hash=older.hash, number=8)
         network.order(Keep((KeptBlock(older, ()), KeptBlock(newer, ()))), Adopt(newer.hash))
         assert not network.chain.has_state(older.header)
         with pytest.raises(Exception, match="the state of block 7 is not available"):
-            network.rpc("n0", "eth_getBalance", account, "0x7")
+            network.rpc("n0", "eth_getBalance", ACCOUNT, "0x7")
         network.order(Rollback(1), Mine())
         assert network.heights == {9}
-        assert network.rpc("n0", "eth_getTransactionCount", account, "0x8") == "0x1"
+        assert network.rpc("n0", "eth_getTransactionCount", ACCOUNT, "0x8") == "0x1"
 
 
 @pytest.mark.parametrize("fault", ["gas used", "signature", "receipts", "height"])
