@@ -147,10 +147,14 @@ def make_replay(
 @method("debug_traceTransaction")
 async def debug_trace_transaction(api: Api, transaction_hash: Hash32, config: TraceConfigArgument = STRUCT_LOGS) -> Any:
     """Trace a mined transaction. The node first executes the transactions before it in the block."""
-    block, index = find_transaction(api, transaction_hash)
+    return await traced_transaction(api, *find_transaction(api, transaction_hash), config, writable)
+
+
+async def traced_transaction(api: Api, block: Block, index: int, config: TraceConfig, shape: Callable[[Any], T]) -> T:
+    """Trace a transaction of a block. The worker thread also calls ``shape``, which makes the result from the trace."""
     deadline = trace_deadline(api, config)
     replay, tracer = make_replay(api, block, deadline), create_tracer(config, deadline)
-    return writable(await replayed(api, trace_transaction, replay, index, tracer))
+    return await replayed(api, lambda: shape(trace_transaction(replay, index, tracer)))
 
 
 def find_transaction(api: Api, transaction_hash: Hash32) -> tuple[Block, int]:
@@ -177,6 +181,15 @@ async def debug_trace_block(api: Api, encoded: bytes, config: TraceConfigArgumen
 
 async def traces_of(api: Api, block: Block, config: TraceConfig) -> list[Json]:
     """For each transaction of a block {txHash, result}."""
+
+    def entry(index: int, trace: Any) -> Json:
+        return {"txHash": to_data(block.transactions[index].hash), "result": writable(trace)}
+
+    return await traced_block(api, block, config, entry)
+
+
+async def traced_block(api: Api, block: Block, config: TraceConfig, shape: Callable[[int, Any], T]) -> list[T]:
+    """As ``traced_transaction``, for each transaction of a block. ``shape`` also gets the transaction's index."""
     deadline = trace_deadline(api, config)
     replay = make_replay(api, block, deadline)
     budget = Budget(expired=deadline.passed)  # shared by all transactions
@@ -186,8 +199,8 @@ async def traces_of(api: Api, block: Block, config: TraceConfig) -> list[Json]:
 
     create_tracer(config, deadline)  # raises for bad options before anything is executed
 
-    def run() -> list[Json]:
-        return [{"txHash": to_data(tx.hash), "result": writable(trace)} for tx, trace in trace_block(replay, make)]
+    def run() -> list[T]:
+        return [shape(index, trace) for index, (_, trace) in enumerate(trace_block(replay, make))]
 
     return await replayed(api, run)
 
@@ -200,6 +213,13 @@ async def debug_trace_call(
     config: Annotated[CallTraceConfig, call_trace_config] = NO_OPTIONS,
 ) -> Any:
     """Trace a call on the state of a block, with optional overrides."""
+    return await traced_call(api, request, block, config, writable)
+
+
+async def traced_call(
+    api: Api, request: CallRequest, block: BlockId, config: CallTraceConfig, shape: Callable[[Any], T]
+) -> T:
+    """As ``traced_transaction``, for a call."""
     deadline = trace_deadline(api, config.trace)
     tracer = create_tracer(config.trace, deadline)
     setup = call_setup(api, block, config.state, config.block, deadline)
@@ -209,7 +229,7 @@ async def debug_trace_call(
         if found is None or config.transaction_index >= len(found.transactions):
             raise refused(f"transaction index {config.transaction_index} out of range")
         prior = (make_replay(api, found, deadline), config.transaction_index)
-    return writable(await replayed(api, _trace_call, request, setup, config, tracer, prior))
+    return await replayed(api, lambda: shape(_trace_call(request, setup, config, tracer, prior)))
 
 
 def _trace_call(

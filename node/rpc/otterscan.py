@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import Final
+from collections.abc import Callable
+from typing import Final, TypeVar
 
 from evmesh.node.chain.contents import Contents
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.rpc import encoding
 from evmesh.node.rpc.api import Api
-from evmesh.node.rpc.debug import debug_trace_transaction
+from evmesh.node.rpc.debug import find_transaction, traced_transaction
 from evmesh.node.rpc.errors import invalid_params
 from evmesh.node.rpc.methods import Json, block_method, method
 from evmesh.node.rpc.parameters import Amount, BlockId, Tag
-from evmesh.node.rpc.trace import CALLS, sender_and_receiver, trace_block
+from evmesh.node.rpc.trace import CALLS, depth_first, sender_and_receiver, trace_block
 from evmesh.node.state.account import EMPTY_ACCOUNT
+
+T = TypeVar("T")
 
 API_LEVEL: Final = 8
 PAGE_MAX: Final = 100
@@ -37,34 +39,38 @@ def has_code(api: Api, address: Address, block: BlockId = Tag.LATEST) -> bool:
     return account is not None and bool(view.code(account.code_hash))
 
 
-def _depth_first(call: Json, depth: int = 0) -> Iterator[tuple[Json, int]]:
-    yield call, depth
-    for inner in call.get("calls", []):
-        yield from _depth_first(inner, depth + 1)
+async def _from_calls(api: Api, transaction_hash: Hash32, shape: Callable[[Json], T]) -> T:
+    return await traced_transaction(api, *find_transaction(api, transaction_hash), CALLS, shape)
 
 
 @method("ots_traceTransaction")
 async def trace_transaction(api: Api, transaction_hash: Hash32) -> list[Json]:
     """All calls of a mined transaction in order, each with its depth."""
-    tree = await debug_trace_transaction(api, transaction_hash, CALLS)
+    return await _from_calls(api, transaction_hash, _with_depths)
+
+
+def _with_depths(tree: Json) -> list[Json]:
     return [
         {
             "type": call["type"],
-            "depth": depth,
+            "depth": len(path),
             "from": call["from"],
             "to": call.get("to"),
             "value": call.get("value"),
             "input": call["input"],
             "output": call.get("output", "0x"),
         }
-        for call, depth in _depth_first(tree)
+        for call, path in depth_first(tree)
     ]
 
 
 @method("ots_getInternalOperations")
 async def get_internal_operations(api: Api, transaction_hash: Hash32) -> list[Json]:
     """Transfers of ether, new contracts and self-destructions inside a mined transaction."""
-    tree = await debug_trace_transaction(api, transaction_hash, CALLS)
+    return await _from_calls(api, transaction_hash, _internal_operations)
+
+
+def _internal_operations(tree: Json) -> list[Json]:
     return [
         {
             "type": _OPERATIONS[call["type"]],
@@ -72,15 +78,18 @@ async def get_internal_operations(api: Api, transaction_hash: Hash32) -> list[Js
             "to": call.get("to"),
             "value": call.get("value", "0x0"),
         }
-        for call, depth in _depth_first(tree)
-        if depth and call["type"] in _OPERATIONS and (call["type"] != "CALL" or call.get("value", "0x0") != "0x0")
+        for call, path in depth_first(tree)
+        if path and call["type"] in _OPERATIONS and (call["type"] != "CALL" or call.get("value", "0x0") != "0x0")
     ]
 
 
 @method("ots_getTransactionError")
 async def get_transaction_error(api: Api, transaction_hash: Hash32) -> str:
     """The data that a reverted transaction returned; "0x" if it succeeded."""
-    tree = await debug_trace_transaction(api, transaction_hash, CALLS)
+    return await _from_calls(api, transaction_hash, _error_data)
+
+
+def _error_data(tree: Json) -> str:
     return str(tree.get("output", "0x")) if tree.get("error") else "0x"
 
 
@@ -181,7 +190,7 @@ async def get_transaction_by_sender_and_nonce(api: Api, sender: Address, nonce: 
         middle = (low + high) // 2
         low, high = (low, middle) if _nonce(api, sender, middle) > nonce else (middle + 1, high)
     for tx in api.blocks.mined(low).transactions:
-        if tx.sender == sender and tx.nonce == nonce:
+        if tx.nonce == nonce and tx.sender == sender:
             return to_data(tx.hash)
     return None
 

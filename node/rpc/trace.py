@@ -5,15 +5,18 @@ callTracer's tree ─▶ depth first ─▶ {action, result or error, traceAddre
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
+from functools import partial
 from typing import Annotated, Final, TypeAlias
 
+from evmesh.node.evm.tracers.nesting import to_json
+from evmesh.node.evm.tracers.transaction_tracer import Budget, TraceAborted
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.rpc.api import Api
 from evmesh.node.rpc.call_parameters import CallArgument
-from evmesh.node.rpc.debug import debug_trace_call, debug_trace_transaction, find_transaction, traces_of
+from evmesh.node.rpc.debug import find_transaction, traced_block, traced_call, traced_transaction
 from evmesh.node.rpc.errors import refused
 from evmesh.node.rpc.methods import Json, method
 from evmesh.node.rpc.parameters import (
@@ -31,6 +34,8 @@ from evmesh.node.rpc.trace_parameters import CallTraceConfig, TraceConfig
 from evmesh.node.types.blocks import Block
 
 CALLS: Final = TraceConfig("callTracer")
+_INDEX_BYTES: Final = 8
+"""The memory for one index of a call's path."""
 _CREATIONS: Final = ("CREATE", "CREATE2")
 _ERRORS: Final = {
     "execution reverted": "Reverted",
@@ -56,11 +61,37 @@ def _error(message: str) -> str:
     return _ERRORS.get(message, message)
 
 
-def flat_calls(call: Json, address: Sequence[int] = ()) -> Iterator[Json]:
-    """The call and all calls below it, depth first. ``address``: the indices on the path from the root."""
+def depth_first(tree: Json) -> Iterator[tuple[Json, list[int]]]:
+    """Each call with the indices on the path from the root. The next step changes that list.
+
+    There is no recursion, because calls nest deeper than Python allows.
+    """
+    path: list[int] = []
+    yield tree, path
+    waiting = [enumerate(tree.get("calls", ()))]
+    while waiting:
+        found = next(waiting[-1], None)
+        if found is None:
+            waiting.pop()
+            continue
+        index, call = found
+        path[len(waiting) - 1 :] = (index,)
+        yield call, path
+        waiting.append(enumerate(call.get("calls", ())))
+
+
+def flat_calls(tree: Json, budget: Budget) -> list[Json]:
+    """All calls of a tree, depth first. Raises TraceAborted if their paths exceed the budget."""
+    calls = []
+    for call, path in depth_first(tree):
+        budget.hold(_INDEX_BYTES * len(path))
+        calls.append(_flat_call(call, list(path)))
+    return calls
+
+
+def _flat_call(call: Json, path: list[int]) -> Json:
     kind = call["type"]
-    inner = call.get("calls", [])
-    answer: Json = {"subtraces": len(inner), "traceAddress": list(address)}
+    answer: Json = {"subtraces": len(call.get("calls", ())), "traceAddress": path}
     if kind in _CREATIONS:
         answer |= {
             "type": "create",
@@ -96,9 +127,7 @@ def flat_calls(call: Json, address: Sequence[int] = ()) -> Iterator[Json]:
         answer["error"] = _error(call["error"])
     else:
         answer["result"] = result
-    yield answer
-    for index, child in enumerate(inner):
-        yield from flat_calls(child, [*address, index])
+    return answer
 
 
 def sender_and_receiver(trace: Json) -> tuple[str, str | None]:
@@ -109,14 +138,14 @@ def sender_and_receiver(trace: Json) -> tuple[str, str | None]:
     return action["from"], action.get("to") or (trace.get("result") or {}).get("address")
 
 
-def _of_transaction(tree: Json, block: Block, position: int) -> list[Json]:
+def _of_transaction(budget: Budget, block: Block, position: int, tree: Json) -> list[Json]:
     place = {
         "blockHash": to_data(block.hash),
         "blockNumber": block.number,
         "transactionHash": to_data(block.transactions[position].hash),
         "transactionPosition": position,
     }
-    return [answer | place for answer in flat_calls(tree)]
+    return [answer | place for answer in flat_calls(tree, budget)]
 
 
 @method("trace_transaction")
@@ -124,9 +153,8 @@ async def trace_transaction(api: Api, transaction_hash: Hash32) -> list[Json] | 
     """The calls of a mined transaction; null if there is none. Heights and positions are JSON numbers."""
     if api.backend.chain.transaction_location(transaction_hash) is None:
         return None
-    tree = await debug_trace_transaction(api, transaction_hash, CALLS)
     block, position = find_transaction(api, transaction_hash)
-    return _of_transaction(tree, block, position)
+    return await traced_transaction(api, block, position, CALLS, partial(_of_transaction, Budget(), block, position))
 
 
 @method("trace_block")
@@ -137,8 +165,8 @@ async def trace_block(api: Api, number: BlockNumber) -> list[Json] | None:
         return None
     if block.number == api.backend.chain.first_number:
         return []
-    traces = await traces_of(api, block, CALLS)
-    return [call for index, trace in enumerate(traces) for call in _of_transaction(trace["result"], block, index)]
+    by_transaction = await traced_block(api, block, CALLS, partial(_of_transaction, Budget(), block))
+    return [call for calls in by_transaction for call in calls]
 
 
 BLOCKS_MAX: Final = 1_000
@@ -195,13 +223,22 @@ async def trace_filter(api: Api, wanted: Annotated[TraceFilter, trace_filter_obj
     if last - first >= BLOCKS_MAX:
         raise refused(f"{last - first + 1} blocks are too many for one search, at most {BLOCKS_MAX}")
     found: list[Json] = []
+    to_skip, budget = wanted.after, Budget()
     for number in range(max(first, 1), last + 1):
         header = api.backend.chain.header_by_number(number)
-        if header is not None and header.gas_used:
-            found += [call for call in await trace_block(api, number) or () if _fits(wanted, call)]
-        if len(found) >= wanted.after + wanted.most:
+        if header is None or not header.gas_used:
+            continue
+        fitting = [call for call in await trace_block(api, number) or () if _fits(wanted, call)]
+        new = fitting[to_skip : to_skip + wanted.most - len(found)]
+        to_skip = max(0, to_skip - len(fitting))
+        try:
+            budget.hold(len(to_json(new)))
+        except TraceAborted:
+            raise refused("the calls are too large for one search: use fewer blocks or a lower count") from None
+        found += new
+        if len(found) >= wanted.most:
             break
-    return found[wanted.after : wanted.after + wanted.most]
+    return found
 
 
 def _fits(wanted: TraceFilter, trace: Json) -> bool:
@@ -215,11 +252,11 @@ def _is_one(account: str | None, accounts: frozenset[Address]) -> bool:
     return account is not None and bytes.fromhex(account[2:]) in accounts
 
 
-def _replayed(tree: Json) -> Json:
+def _replayed(budget: Budget, tree: Json) -> Json:
     return {
         "output": tree.get("output", "0x"),
         "stateDiff": None,
-        "trace": list(flat_calls(tree)),
+        "trace": flat_calls(tree, budget),
         "vmTrace": None,
     }
 
@@ -227,21 +264,21 @@ def _replayed(tree: Json) -> Json:
 @method("trace_replayTransaction")
 async def replay_transaction(api: Api, transaction_hash: Hash32, kinds: TraceKinds) -> Json:
     """Run a mined transaction again and return its calls."""
-    return _replayed(await debug_trace_transaction(api, transaction_hash, CALLS))
+    return await traced_transaction(api, *find_transaction(api, transaction_hash), CALLS, partial(_replayed, Budget()))
 
 
 @method("trace_replayBlockTransactions")
 async def replay_block(api: Api, block: BlockNumber, kinds: TraceKinds) -> list[Json]:
     """Run a block's transactions again and return the calls of each."""
-    found = api.blocks.mined(block)
-    traces = await traces_of(api, found, CALLS) if found.transactions else []
-    return [
-        _replayed(trace["result"]) | {"transactionHash": to_data(tx.hash)}
-        for tx, trace in zip(found.transactions, traces, strict=True)
-    ]
+    found, budget = api.blocks.mined(block), Budget()
+
+    def entry(index: int, tree: Json) -> Json:
+        return _replayed(budget, tree) | {"transactionHash": to_data(found.transactions[index].hash)}
+
+    return await traced_block(api, found, CALLS, entry) if found.transactions else []
 
 
 @method("trace_call")
 async def trace_call(api: Api, request: CallArgument, kinds: TraceKinds, block: BlockId = Tag.LATEST) -> Json:
     """Execute a call and return the calls in it."""
-    return _replayed(await debug_trace_call(api, request, block, CallTraceConfig(CALLS)))
+    return await traced_call(api, request, block, CallTraceConfig(CALLS), partial(_replayed, Budget()))

@@ -2,7 +2,14 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
+
+import pytest
+
+from evmesh.node.evm.tracers.transaction_tracer import Budget, TraceAborted
+from evmesh.node.rpc import trace
+from evmesh.node.rpc.trace import flat_calls
 
 # calls the address in its data with a gas of 50,000, then destroys itself in favour of the caller
 CALLER = "5f5f5f5f5f5f3561c350f1" + "33ff"
@@ -38,3 +45,63 @@ async def test_what_is_not_there(devnet: Any) -> None:
     assert await devnet.ask("trace_transaction", "0x" + "11" * 32) is None
     assert await devnet.ask("trace_block", "0x99") is None
     assert await devnet.ask("trace_block", "0x0") == []
+
+
+async def deployed(devnet: Any, code: str) -> bytes:
+    init = bytes.fromhex(f"60{len(code) // 2:02x}5f8160095f39f3" + code)
+    created = await devnet.send(devnet.signed(to=None, data=init))
+    await devnet.mine()
+    return bytes.fromhex((await devnet.ask("eth_getTransactionReceipt", created))["contractAddress"][2:])
+
+
+async def test_deeply_nested_calls_are_listed(devnet: Any) -> None:
+    contract = await deployed(devnet, "5f5f5f5f5f305af1")  # calls itself for as long as there is gas
+    sent = await devnet.send(devnet.signed(to=contract, gas_limit=1_000_000))
+    await devnet.mine()
+    calls = await devnet.ask("trace_transaction", sent)
+    assert len(calls) > 200
+    assert [call["traceAddress"] for call in calls] == [[0] * depth for depth in range(len(calls))]
+    assert await devnet.ask("trace_block", "latest") == calls
+    assert await devnet.ask("trace_filter", {"fromBlock": "latest"}) == calls
+    replayed = await devnet.ask("trace_replayTransaction", sent, ["trace"])
+    assert [call["action"] for call in replayed["trace"]] == [call["action"] for call in calls]
+    (in_block,) = await devnet.ask("trace_replayBlockTransactions", "latest", ["trace"])
+    assert in_block == replayed | {"transactionHash": sent}
+    request = {"from": calls[0]["action"]["from"], "to": "0x" + contract.hex(), "gas": hex(1_000_000)}
+    assert await devnet.ask("trace_call", request, ["trace"]) == replayed
+    assert [call["depth"] for call in await devnet.ask("ots_traceTransaction", sent)] == list(range(len(calls)))
+    assert await devnet.ask("ots_getInternalOperations", sent) == []
+    found = await devnet.ask("ots_searchTransactionsBefore", request["to"], 0, 1)
+    assert [tx["hash"] for tx in found["txs"]] == [sent]
+
+
+def nested(depth: int, innermost: int = 1) -> dict[str, Any]:
+    call = {"type": "CALL", "from": "0x1", "to": "0x2", "gas": "0x0", "gasUsed": "0x0", "input": "0x"}
+    tree = call | {"calls": [call] * innermost}
+    for _ in range(depth - 1):
+        tree = call | {"calls": [tree]}
+    return tree
+
+
+def test_the_deepest_stack_needs_no_recursion() -> None:
+    assert flat_calls(nested(1_024), Budget())[-1]["traceAddress"] == [0] * 1_024
+
+
+def test_the_paths_of_many_deep_calls_count_for_the_size_of_a_trace() -> None:
+    assert len(flat_calls(nested(1, 500), Budget(bytes_max=100_000))) == 501
+    with pytest.raises(TraceAborted, match="larger than 100000 bytes"):
+        flat_calls(nested(100, 500), Budget(bytes_max=100_000))
+
+
+async def test_a_search_pages_across_blocks_and_limits_the_size_of_all_results(devnet: Any, monkeypatch: Any) -> None:
+    for _ in range(3):
+        for _ in range(2):
+            await devnet.send(devnet.signed(data=bytes(1_000)))
+        await devnet.mine()
+    everything = await devnet.ask("trace_filter", {})
+    assert len(everything) == 6
+    for after, count in ((0, 0), (0, 3), (1, 4), (3, 2), (5, 9), (7, 1)):
+        assert await devnet.ask("trace_filter", {"after": after, "count": count}) == everything[after : after + count]
+    monkeypatch.setattr(trace, "Budget", partial(Budget, bytes_max=10_000))
+    assert await devnet.ask("trace_filter", {"after": 3}) == everything[3:]
+    assert "use fewer blocks or a lower count" in (await devnet.error("trace_filter", {}))["message"]
