@@ -19,11 +19,11 @@ from evmesh.node.execution.context import ExecutionContext
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.state.account import Account
-from evmesh.node.state.commit import commit
 from evmesh.node.state.diff import AccountChange, StateDiff
 from evmesh.node.state.journal import JournaledState
 from evmesh.node.state.listing_journal import ListingJournal
 from evmesh.node.state.overrides import OverlayView
+from evmesh.node.state.running_root import RunningRoot
 from evmesh.node.state.view import StateView
 from evmesh.node.trie.nodes import NodeSource
 from evmesh.node.types.access_lists import BlockAccessList, decode_access_list
@@ -49,7 +49,7 @@ class Replay:
     bulk_vm: VirtualMachine | None = None
     """A faster machine for ``run_through``, which may keep the state in its own tables."""
     check_time: Callable[[], None] = lambda: None
-    """Called before each transaction of ``run_through``, as tables have no time limit. Raises when the time is up."""
+    """Called between transactions, as tables and commits have no time limit. Raises when the time is up."""
 
     def start(self, journal: JournaledState | None = None) -> tuple[BlockRun, JournaledState]:
         """A BlockRun that is ready for the first transaction, and its journal."""
@@ -145,12 +145,14 @@ def transaction_start(
 
 def intermediate_roots(replay: Replay, nodes: NodeSource) -> list[Hash32]:
     """The state root after each transaction."""
-    run, journal = replay.start()
+    running = RunningRoot(replay.view, nodes)
+    run, _ = replay.start(running.journal)
     roots: list[Hash32] = []
     for tx in replay.block.transactions:
+        replay.check_time()
         run.apply(tx)
         run.settle()
-        roots.append(commit(replay.view.root, journal.diff(), nodes).root)
+        roots.append(running.root())
     return roots
 
 

@@ -27,7 +27,7 @@ from evmesh.node.rpc.parameters import BlockId
 from evmesh.node.rpc.payloads import new_payload_call
 from evmesh.node.rpc.trace_parameters import STRUCT_LOGS, TraceConfigArgument
 from evmesh.node.rpc.work_lane import Deadline
-from evmesh.node.state.commit import commit
+from evmesh.node.state.running_root import RunningRoot
 from evmesh.node.trie.nodes import NodeSource
 from evmesh.node.types.blocks import Block
 from evmesh.node.types.invalid import InvalidBlock, InvalidTransaction
@@ -67,11 +67,12 @@ async def replay_block(api: Api, encoded: bytes, operations: bytes | None = None
 
 
 def _replay(replay: Replay, nodes: NodeSource) -> Json:
-    run, journal = replay.start()
-    view = replay.view
-    before = commit(view.root, journal.diff(), nodes).root
+    running = RunningRoot(replay.view, nodes)
+    run, _ = replay.start(running.journal)
+    before = running.root()
     transactions: list[Json] = []
     for tx in replay.block.transactions:
+        replay.check_time()
         entry: Json = {"hash": to_data(tx.hash)}
         transactions.append(entry)
         try:
@@ -83,11 +84,11 @@ def _replay(replay: Replay, nodes: NodeSource) -> Json:
             "gasUsed": to_quantity(result.gas_used),
             "status": to_quantity(int(result.succeeded)),
             "logs": [to_data(keccak256(rlp.encode([log.address, list(log.topics), log.data]))) for log in result.logs],
-            "stateRoot": to_data(commit(view.root, journal.diff(), nodes).root),
+            "stateRoot": to_data(running.root()),
         }
     return {
         "rules": replay.context.spec.name,
-        "parentStateRoot": to_data(view.root),
+        "parentStateRoot": to_data(replay.view.root),
         "stateRootBefore": to_data(before),
         "transactions": transactions,
     }

@@ -480,3 +480,10 @@ class JournaledState:
     def diff(self) -> StateDiff:
         """All differences from the view. Does not end the journal."""
         return difference(self._accounts, self._codes)
+
+    def take_diff(self) -> StateDiff:
+        """As ``diff``, but the journal forgets the changes. The caller adds them to the view before the next read."""
+        diff = self.diff()
+        self._accounts, self._codes = {}, {}
+        self.begin_transaction()
+        return diff

@@ -10,6 +10,7 @@ import pytest
 
 from evmesh.node.primitives.scalars import ETHER, Address
 from evmesh.node.rpc.debug import debug_trace_transaction
+from evmesh.node.state import commit
 from evmesh.node.types.blocks import decode_block
 
 RECURSIVE = Address(bytes.fromhex("e9" * 20))
@@ -167,6 +168,23 @@ async def test_intermediate_roots(devnet: Any, rpc: Any) -> None:
     assert len(roots) == 2
     assert roots[1] == hexed(devnet.chain.head.state_root)
     assert roots[0] != roots[1]
+
+
+@pytest.mark.parametrize("name", ["debug_intermediateRoots", "evmesh_replayBlock"])
+async def test_a_root_for_each_transaction_commits_only_its_changes(devnet: Any, name: str, monkeypatch: Any) -> None:
+    """So that full blocks stay within the time limit."""
+    for number in range(100):
+        await devnet.send(devnet.signed(to=(2**100 + number).to_bytes(20, "big"), value=1))
+    head = hexed(await devnet.mine())
+    leaves, update = [], commit.update
+    monkeypatch.setattr(commit, "update", lambda *given: (leaves.extend(given[2]), update(*given))[1])
+    if name == "evmesh_replayBlock":
+        replayed = await devnet.ask(name, await devnet.ask("debug_getRawBlock", head))
+        roots = [tx["stateRoot"] for tx in replayed["transactions"]]
+    else:
+        roots = await devnet.ask(name, head)
+    assert (len(set(roots)), roots[-1]) == (100, hexed(devnet.chain.head.state_root))
+    assert 300 <= len(leaves) < 400  # sender, recipient and coinbase
 
 
 async def test_storage_range(devnet: Any, rpc: Any) -> None:
