@@ -90,10 +90,11 @@ async def set_storage_at(api: Api, address: Address, key: Annotated[StorageKey, 
 async def add_balance(api: Api, address: Address, wei: Amount) -> None:
     """Add wei to an account's balance at the head."""
     chain = api.backend.chain
-    balance = (chain.view_at(chain.head).account(address) or EMPTY_ACCOUNT).balance + wei
-    if balance > U256_MAX:
-        raise invalid_params("invalid argument 1: the balance would be above 2^256 - 1")
-    await api.dev.change_state(SetBalance(address, balance))
+    async with api.dev.adding:
+        balance = (chain.view_at(chain.head).account(address) or EMPTY_ACCOUNT).balance + wei
+        if balance > U256_MAX:
+            raise invalid_params("invalid argument 1: the balance would be above 2^256 - 1")
+        await api.dev.change_state(SetBalance(address, balance))
 
 
 # --- impersonation ------------------------------------------------------------------------------
@@ -158,7 +159,8 @@ async def revert(api: Api, mark: Amount) -> bool:
 @dev_method("evm_increaseTime", "anvil_increaseTime")
 async def increase_time(api: Api, seconds: Amount) -> int:
     """Move the chain's clock forward. Returns how many seconds it is ahead of the node's clock."""
-    return await api.dev.increase_time(seconds)
+    async with api.dev.adding:
+        return await api.dev.increase_time(seconds)
 
 
 @dev_method("evm_setNextBlockTimestamp", "anvil_setNextBlockTimestamp")

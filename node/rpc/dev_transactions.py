@@ -45,6 +45,8 @@ class DevTransactions:
         self._clock = clock
         self._sender = Address(keccak256(b"evmesh/dev/" + name.encode())[12:])
         self._nonce_lock = asyncio.Lock()
+        self.adding = asyncio.Lock()
+        """Held by methods that read a value and then set it to a sum, so that calls at the same time all count."""
         self.keys = dict(keys)
         self.impersonated: dict[Address, None] = {}
         self.impersonates_all = False

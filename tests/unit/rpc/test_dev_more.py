@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from typing import Any
 
 import pytest
@@ -77,3 +78,10 @@ async def test_what_a_cluster_cannot_do_says_what_to_use(
     dev: Any, method: str, arguments: list[object], instead: str
 ) -> None:
     assert instead in (await dev.error(method, *arguments))["message"]
+
+
+async def test_additions_at_the_same_time_all_count(dev: Any) -> None:
+    await asyncio.gather(*(dev.ask("anvil_addBalance", SOMEBODY, 1) for _ in range(5)))
+    assert await dev.ask("eth_getBalance", SOMEBODY) == "0x5"
+    ahead = await asyncio.gather(*(dev.ask("evm_increaseTime", 1_000) for _ in range(5)))
+    assert sorted(round(seconds, -3) for seconds in ahead) == [1_000, 2_000, 3_000, 4_000, 5_000]
