@@ -31,7 +31,7 @@ EXACT_INTEGER_MAX: Final = 2**53
 """Requests with a larger floating-point id are refused: a JSON parser may have rounded the id."""
 
 YIELD_EVERY: Final = 16
-"""After so many items a batch lets the event loop run other tasks."""
+"""After so many requests of one batch or connection the event loop runs other tasks."""
 
 PAUSE_MS_MAX: Final = 100
 """The longest pause of a batch after a slow item, for the requests of other clients."""

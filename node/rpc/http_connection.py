@@ -15,7 +15,7 @@ from collections.abc import Awaitable, Callable, Coroutine
 from email.utils import formatdate
 from typing import Any, Final, NamedTuple, cast
 
-from evmesh.node.rpc.dispatch import Dispatcher
+from evmesh.node.rpc.dispatch import YIELD_EVERY, Dispatcher
 from evmesh.node.rpc.host_check import AccessPolicy
 
 KEEPALIVE_SECONDS: Final = 75.0
@@ -23,8 +23,6 @@ KEEPALIVE_SECONDS: Final = 75.0
 HEAD_BYTES_MAX: Final = 8_192
 HEADS_KEPT: Final = 256
 """Size of the header cache. Clients repeat a few different headers."""
-PIPELINED_AT_ONCE: Final = 16
-"""After so many requests of one connection the event loop runs other tasks."""
 READ_AHEAD_MAX: Final = 64 * 1024
 """Bytes that are read while a request is being answered. Beyond that the client has to wait."""
 
@@ -165,7 +163,7 @@ class HttpPort:
     def _close_idle(self) -> None:
         for connection, answered in list(self._connections.items()):
             if connection.answered == answered and not connection.busy:
-                connection.close()
+                connection.abort()  # close would wait for a client that never reads its last response
             else:
                 self._connections[connection] = connection.answered
         self.watch()
@@ -276,7 +274,7 @@ class HttpConnection(asyncio.Protocol):
     def _answer_requests(self) -> None:
         """Answer all complete requests in the buffer, up to the first one that has to wait."""
         self._again = False
-        for _ in range(PIPELINED_AT_ONCE):
+        for _ in range(YIELD_EVERY):
             transport = self._transport
             if transport is None or self._closing or self._task is not None or not self._writable:
                 return

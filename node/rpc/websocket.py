@@ -10,7 +10,7 @@ from aiohttp import WSCloseCode, WSMsgType, web
 
 from evmesh.node.primitives.json_rpc import INVALID_REQUEST
 from evmesh.node.rpc.api import Api
-from evmesh.node.rpc.dispatch import Dispatcher, error_answer
+from evmesh.node.rpc.dispatch import YIELD_EVERY, Dispatcher, error_answer
 from evmesh.node.rpc.errors import RpcError
 from evmesh.node.rpc.eth_blocks import syncing
 from evmesh.node.rpc.subscriptions import Broadcast, Session
@@ -70,7 +70,11 @@ class WebSocketConnections:
             if body:
                 session.outbox.put(body)
 
+        messages = 0
         async for message in socket:
+            messages += 1
+            if messages % YIELD_EVERY == 0:
+                await asyncio.sleep(0)  # reading does not wait while messages are in the buffer
             if message.type not in (WSMsgType.TEXT, WSMsgType.BINARY):
                 break
             body = message.data.encode("utf-8", "surrogatepass") if message.type is WSMsgType.TEXT else message.data

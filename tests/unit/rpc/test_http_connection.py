@@ -252,6 +252,19 @@ async def test_idle_connections_are_closed(port: Any) -> None:
     assert orjson.loads((await talking.ask(post()))[2]) == ANSWER
 
 
+async def test_an_idle_connection_ends_although_its_client_never_reads_the_response(port: Any) -> None:
+    wire = await Wire.to(port)
+    await wire.ask(post())
+    (connection,) = port._port._connections
+    wire.writer.transport.pause_reading()
+    connection._transport.write(bytes(32 * 2**20))  # more than the sockets hold
+    for _ in range(3):
+        port._port._idle_check.cancel()
+        port._port._close_idle()
+        await asyncio.sleep(0)
+    assert not port._port._connections
+
+
 async def test_a_websocket_on_a_connection_that_posted_before(port: Any) -> None:
     wire = await Wire.to(port)
     await wire.ask(post())

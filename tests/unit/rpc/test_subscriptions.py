@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
+from itertools import pairwise
 from typing import Any
 
 import aiohttp
@@ -12,6 +13,7 @@ import pytest
 
 from evmesh.node.evm.opcodes import Opcode
 from evmesh.node.rpc import subscriptions
+from evmesh.node.rpc.dispatch import YIELD_EVERY
 from evmesh.node.rpc.server import ServerConfig
 from evmesh.node.rpc.service import RpcService
 from evmesh.node.telemetry.metrics import Metrics
@@ -90,6 +92,18 @@ async def test_subscriptions_are_bounded_and_only_for_connections(connected: Any
         assert "result" in await call(socket, "eth_subscribe", "newHeads")
     assert (await call(socket, "eth_subscribe", "newHeads"))["error"]["code"] == -32005
     assert (await devnet.error("eth_subscribe", "newHeads"))["code"] == -32601
+
+
+async def test_other_tasks_run_between_the_requests_of_a_flood(connected: Any) -> None:
+    _, socket, service = connected
+    await call(socket, "eth_chainId")
+    for _ in range(500):
+        await socket.send_str('{"jsonrpc":"2.0","id":1,"method":"eth_chainId"}')
+    counts = [service._web._dispatcher._requests]
+    while counts[-1] < 501:
+        await asyncio.sleep(0)
+        counts.append(service._web._dispatcher._requests)
+    assert max(later - earlier for earlier, later in pairwise(counts)) <= YIELD_EVERY
 
 
 async def test_a_slow_reader_is_cut_off(connected: Any, monkeypatch: pytest.MonkeyPatch) -> None:
