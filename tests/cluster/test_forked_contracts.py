@@ -1,14 +1,11 @@
 """Contracts of another chain work on four nodes that continue from its state, with the same results as there."""
 
-import os
-from pathlib import Path
-
 import pytest
 
 from evmesh.network.lab.net import Contract
 from evmesh.network.load.contracts import load_artifact
+from tests.npm import MODULES
 
-MODULES = Path(os.environ.get("EVMESH_NODE_MODULES", Path(__file__).resolve().parents[2] / "node_modules"))
 UNISWAP = MODULES / "@uniswap" / "v2-core" / "build"
 RESERVE = 10**21
 

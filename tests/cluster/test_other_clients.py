@@ -17,10 +17,11 @@ from evmesh.network.cluster import ports
 from evmesh.network.cluster.readiness import wait_until
 from evmesh.node.types.engines import ONLY_EVMESH
 from tests.cluster.mixed_load import MixedLoad
+from tests.npm import MODULES
 
 HERE = Path(__file__).parent
 MIXED_BLOCKS = int(os.environ.get("MIXED_BLOCKS", "40"))
-ETHEREUMJS = Path(os.environ.get("NODE_MODULES", "node_modules")).resolve() / "@ethereumjs"
+ETHEREUMJS = MODULES / "@ethereumjs"
 WITH_ETHEREUMJS = pytest.mark.skipif(
     not (ETHEREUMJS / "client").is_dir() or not shutil.which("node"),
     reason="node or EthereumJS is not there: npm install @ethereumjs/client, and name the folder by NODE_MODULES",

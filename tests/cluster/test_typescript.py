@@ -7,8 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.npm import MODULES
+
 EXAMPLES = Path(__file__).parents[1] / "typescript"
-MODULES = Path(os.environ.get("NODE_MODULES", "node_modules")).resolve()
 
 
 def node_beside(folder, program, package, oldest=(22, 18)):

@@ -1,25 +1,23 @@
 """The first blocks of public networks from their allocations, which other packages ship; none is in this repository.
 
 Mainnet's comes with ``ethereum-execution`` (extra ``oracles``); all three with ``@ethereumjs/genesis`` of npm, looked
-for in ``node_modules`` of the project, or of the folder that EVMESH_NODE_MODULES names.
+for in ``node_modules`` of the project, or of the folder that NODE_MODULES names.
 """
 
 from __future__ import annotations
 
 import json
-import os
 import re
 from importlib import resources
-from pathlib import Path
 from typing import Any
 
 import pytest
 
 from evmesh.node.chain.genesis import genesis_from_json
+from tests.npm import MODULES
 
 pytestmark = pytest.mark.vectors
 
-NODE_MODULES = Path(os.environ.get("EVMESH_NODE_MODULES", Path(__file__).resolve().parents[2] / "node_modules"))
 BLOCKS_AT_ZERO = "homestead eip150 eip155 eip158 byzantium constantinople petersburg istanbul berlin london"
 
 NETWORKS: dict[str, tuple[dict[str, Any], str]] = {
@@ -92,7 +90,7 @@ def test_from_the_npm_package(network: str) -> None:
 
 def _allocation(network: str) -> dict[str, Any]:
     """Of ``address: balance`` or ``address: [balance, code, [[slot, value]...], nonce]`` in a JavaScript literal."""
-    path = NODE_MODULES / "@ethereumjs" / "genesis" / "dist" / "cjs" / "genesisStates" / f"{network}.js"
+    path = MODULES / "@ethereumjs" / "genesis" / "dist" / "cjs" / "genesisStates" / f"{network}.js"
     if not path.exists():
         pytest.skip(f"{path} is not there: npm install @ethereumjs/genesis")
     literal = path.read_text().partition(f"{network}Genesis = {{")[2].partition("};")[0]
