@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Coroutine, Sequence
-from typing import Any, Final
+from collections.abc import Callable, Coroutine, Sequence
+from typing import Any, Final, TypeVar
 
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.contents import Contents
@@ -15,7 +15,7 @@ from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.primitives.scalars import ZERO_ADDRESS, Hash32
 from evmesh.node.rpc import encoding
 from evmesh.node.rpc.backend import canonical
-from evmesh.node.rpc.errors import refused
+from evmesh.node.rpc.errors import RpcError, refused
 from evmesh.node.rpc.methods import Json
 from evmesh.node.rpc.parameters import BlockHash, BlockId, BlockNumber, Tag
 from evmesh.node.rpc.pending import PendingBlocks
@@ -23,6 +23,8 @@ from evmesh.node.rpc.work_lane import WorkLane
 from evmesh.node.state.view import StateView
 from evmesh.node.types.blocks import Block, Header
 from evmesh.node.types.receipts import EMPTY_BLOOM
+
+T = TypeVar("T")
 
 INLINE_TRANSACTIONS_MAX: Final = 128
 """A larger block is encoded in a worker thread, because senders may have to be recovered (50 µs each)."""
@@ -33,6 +35,11 @@ INLINE_BLOCKS_MAX: Final = 32
 def are_small(*headers: Header) -> bool:
     """Whether these blocks are so small that reading them on the event loop is quicker than using a worker thread."""
     return len(headers) <= INLINE_BLOCKS_MAX and sum([header.gas_used for header in headers]) <= INLINE_GAS_MAX
+
+
+def _not_found(block: BlockId) -> RpcError:
+    name = to_data(block.hash) if isinstance(block, BlockHash) else f"#{block}"
+    return refused("block not found" if isinstance(block, Tag) else f"block {name} not found")
 
 
 class BlockLookup:
@@ -113,9 +120,22 @@ class BlockLookup:
         """The block; the pending one does not count. Raises RpcError with geth's messages."""
         found = None if block is Tag.PENDING else self.block(block)
         if found is None:
-            name = to_data(block.hash) if isinstance(block, BlockHash) else f"#{block}"
-            raise refused("block not found" if isinstance(block, Tag) else f"block {name} not found")
+            raise _not_found(block)
         return found
+
+    async def from_mined(self, block: BlockId, read: Callable[[Block], T]) -> T:
+        """Call ``read`` with the block. For a large block a worker thread loads it and calls. Raises as ``mined``."""
+        header = None if block is Tag.PENDING else self.find(block)
+        if header is None:
+            raise _not_found(block)
+
+        def load_and_read() -> T:
+            found = self._chain.block_by_hash(header.hash)
+            if found is None:
+                raise _not_found(block)
+            return read(found)
+
+        return load_and_read() if are_small(header) else await self._lane.run(load_and_read)
 
     def transaction(self, transaction_hash: Hash32) -> tuple[Contents | Excerpt, int] | None:
         """The block of a mined transaction, and the transaction's index in it; None if there is none."""

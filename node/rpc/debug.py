@@ -316,16 +316,19 @@ def get_raw_header(api: Api, block: BlockId) -> str:
 
 
 @method("debug_getRawBlock")
-def get_raw_block(api: Api, block: BlockId) -> str:
+async def get_raw_block(api: Api, block: BlockId) -> str:
     """A block as RLP."""
-    return to_data(api.blocks.mined(block).encode())
+    return await api.blocks.from_mined(block, lambda found: to_data(found.encode()))
 
 
 @method("debug_getRawReceipts")
-def get_raw_receipts(api: Api, block: BlockId) -> list[str]:
+async def get_raw_receipts(api: Api, block: BlockId) -> list[str]:
     """A block's receipts in consensus encoding (EIP-2718)."""
-    receipts = api.backend.chain.receipts_of(api.blocks.mined(block).hash)
-    return [to_data(receipt.encode()) for receipt in receipts or ()]
+
+    def encoded(found: Block) -> list[str]:
+        return [to_data(receipt.encode()) for receipt in api.backend.chain.receipts_of(found.hash) or ()]
+
+    return await api.blocks.from_mined(block, encoded)
 
 
 @method("debug_getRawTransaction")

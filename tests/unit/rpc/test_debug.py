@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import tracemalloc
+from threading import current_thread, main_thread
 from typing import Any
 
 import orjson
@@ -11,7 +12,8 @@ import pytest
 from evmesh.node.primitives.scalars import ETHER, Address
 from evmesh.node.rpc.debug import debug_trace_transaction
 from evmesh.node.state import commit
-from evmesh.node.types.blocks import decode_block
+from evmesh.node.types.blocks import Block, decode_block
+from evmesh.node.types.receipts import Receipt
 
 RECURSIVE = Address(bytes.fromhex("e9" * 20))
 """Calls itself for as long as there is gas."""
@@ -158,6 +160,19 @@ async def test_raw_bytes(devnet: Any, rpc: Any) -> None:
     assert await devnet.ask("debug_getRawTransaction", WORD + "01") == "0x"
     assert await devnet.ask("debug_getBadBlocks") == []
     assert await devnet.ask("eth_getBlockAccessList", "latest") is None
+
+
+@pytest.mark.parametrize(("name", "encoded"), [("debug_getRawBlock", Block), ("debug_getRawReceipts", Receipt)])
+async def test_large_blocks_are_encoded_in_a_worker(
+    devnet: Any, rpc: Any, monkeypatch: Any, name: str, encoded: Any
+) -> None:
+    await mined(devnet, to=rpc.LOOPER, gas_limit=30_000)
+    await mined(devnet, to=rpc.LOOPER, gas_limit=3_000_000)
+    on_loop, real = [], encoded.encode
+    monkeypatch.setattr(encoded, "encode", lambda it: on_loop.append(current_thread() is main_thread()) or real(it))
+    for number in ("0x1", "0x2"):
+        await devnet.ask(name, number)
+    assert on_loop == [True, False]
 
 
 async def test_intermediate_roots(devnet: Any, rpc: Any) -> None:
