@@ -151,11 +151,16 @@ class Chain:
             return await self._payloads.execute(block, operations)
 
     async def build_payload(
-        self, parent_hash: Hash32, attributes: PayloadAttributes, candidates: Sequence[Transaction], deadline_ms: int
+        self,
+        parent_hash: Hash32,
+        attributes: PayloadAttributes,
+        candidates: Sequence[Transaction],
+        deadline_ms: int,
+        patient: bool = False,
     ) -> BuiltBlock:
-        """Build a block on ``parent_hash`` and keep it as a candidate. Raises UnknownParent."""
+        """Build a block on ``parent_hash`` and keep it as a candidate (``Payloads.build``). Raises UnknownParent."""
         async with self.work:
-            return await self._payloads.build(parent_hash, attributes, candidates, deadline_ms)
+            return await self._payloads.build(parent_hash, attributes, candidates, deadline_ms, patient)
 
     def add_first(self, genesis: Genesis) -> None:
         """Keep a first block as a candidate, for a return to it."""

@@ -264,7 +264,8 @@ class Ledger:
                 gas_limit_target=settings.gas_limit or self._chain.genesis.gas_limit,
             )
             some = candidates[: self._transactions_max]
-            built = await self._chain.build_payload(parent.hash, chosen, some, deadline_ms)
+            patient = bool(order.transactions) and not index  # a user expects them in this block
+            built = await self._chain.build_payload(parent.hash, chosen, some, deadline_ms, patient)
             parent = built.block.header
             settings = after_block(settings, parent, clock)
             blocks.append(built.block)

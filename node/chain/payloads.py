@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import field
 from typing import Final, ParamSpec, TypeVar
 
@@ -191,20 +192,46 @@ class Payloads:
         )
 
     async def build(
-        self, parent_hash: Hash32, attributes: PayloadAttributes, candidates: Sequence[Transaction], deadline_ms: int
+        self,
+        parent_hash: Hash32,
+        attributes: PayloadAttributes,
+        candidates: Sequence[Transaction],
+        deadline_ms: int,
+        patient: bool = False,
     ) -> BuiltBlock:
-        """Build a block on ``parent_hash``. Adds no more of the ``candidates`` after ``deadline_ms`` (monotonic)."""
+        """Build a block on ``parent_hash``. Adds no more of the ``candidates`` after ``deadline_ms`` (monotonic).
+
+        ``patient``: spend up to half of the time on facts of the pinned block, before candidates are left out.
+        """
         parent = self._views.header(parent_hash)
         if parent is None:
             raise UnknownParent(f"0x{parent_hash.hex()}")
         began_ms = self._runtime.clock.monotonic_ms()
         with WarnWhileRunning(self._log, "a block is still being built", height=parent.number + 1):
-            built = await self._build_with_facts(parent, attributes, candidates, deadline_ms)
+            built = await self._build_patiently(parent, attributes, candidates, deadline_ms) if patient else None
+            built = built or await self._build_with_facts(parent, attributes, candidates, deadline_ms)
         result = built.result
         self._keep_preimages(result)
         self._candidates.add(_candidate(built.block, result, attributes.operations))
         self._publish_executed(built.block, began_ms, built=True)
         return built
+
+    async def _build_patiently(
+        self, parent: Header, attributes: PayloadAttributes, candidates: Sequence[Transaction], deadline_ms: int
+    ) -> BuiltBlock | None:
+        """Build also with the transactions that are still being rehearsed. None if facts do not come in time."""
+        if self._pinned is None:
+            return None
+        clock, gas = self._runtime.clock, sum(tx.gas_limit for tx in candidates)
+        until_ms = (clock.monotonic_ms() + deadline_ms) // 2
+        with suppress(CannotFetch, TimeoutError):
+            while clock.monotonic_ms() < until_ms:
+                try:
+                    return await self._run(gas, self._build, parent, attributes, candidates, deadline_ms, True)
+                except NotHere as missing:
+                    async with asyncio.timeout((until_ms - clock.monotonic_ms()) / 1000):
+                        await self._pinned.fetch(missing)
+        return None
 
     async def _build_with_facts(
         self, parent: Header, attributes: PayloadAttributes, candidates: Sequence[Transaction], deadline_ms: int
@@ -220,14 +247,19 @@ class Payloads:
                     await self._fetch(missing)
 
     def _build(
-        self, parent: Header, attributes: PayloadAttributes, candidates: Sequence[Transaction], deadline_ms: int
+        self,
+        parent: Header,
+        attributes: PayloadAttributes,
+        candidates: Sequence[Transaction],
+        deadline_ms: int,
+        with_held: bool = False,
     ) -> BuiltBlock:
         clock = self._runtime.clock
         spec = self._rules.next_spec(parent, attributes.timestamp)
         return build_block(
             self.parent(parent),
             attributes,
-            self._without_slow(candidates),
+            self._without_slow(candidates, with_held),
             spec,
             self._vm,
             lambda: clock.monotonic_ms() < deadline_ms,
@@ -237,11 +269,11 @@ class Payloads:
         """Whether it took longer than ALONE_MS_MAX in an earlier block, or lacks facts of the pinned block."""
         return tx.hash in self._too_slow or (self.ahead is not None and tx.hash in self.ahead)
 
-    def _without_slow(self, candidates: Sequence[Transaction]) -> Iterator[Transaction]:
+    def _without_slow(self, candidates: Sequence[Transaction], with_held: bool) -> Iterator[Transaction]:
         """Yield transactions that are not too slow. Times each: the builder executes it before it takes the next."""
         clock = self._runtime.clock
         for tx in candidates:
-            if self.is_left_out(tx):
+            if tx.hash in self._too_slow if with_held else self.is_left_out(tx):
                 continue
             began_ms = clock.monotonic_ms()
             self._tried = tx

@@ -2,7 +2,7 @@
 
     into the pool ─▶ rehearse it ─▶ a fact is missing ─▶ fetch it, rehearse again ─▶ nothing is missing ─▶ ready
 
-So a proposer never waits for a remote node. If a fact cannot be fetched, only this transaction and the later ones of
+So a proposer need not wait for a remote node. If a fact cannot be fetched, only this transaction and the later ones of
 its sender have to wait. One worker rehearses all transactions that have come meanwhile.
 """
 
@@ -11,15 +11,17 @@ from __future__ import annotations
 import asyncio
 from collections import Counter, deque
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Final
 
 from evmesh.node.chain.pinned_facts import CannotFetch, PinnedFacts
 from evmesh.node.primitives.frozen import frozen
-from evmesh.node.primitives.scalars import Hash32
+from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.runtime.runtime import Runtime
 from evmesh.node.runtime.task_scope import TaskScope
 from evmesh.node.runtime.wakeup import Wakeup
 from evmesh.node.state.pinned import NotHere
+from evmesh.node.state.view import StateView
 from evmesh.node.telemetry.logs import Log
 from evmesh.node.types.transactions import Transaction
 
@@ -44,6 +46,10 @@ class _Job:
     fetches: int = 0
 
 
+def _together(missing: Sequence[NotHere]) -> NotHere:
+    return NotHere(*dict.fromkeys(fact for one in missing for fact in one.facts), block=missing[0].block)
+
+
 class ReadingAhead:
     """The transactions that wait for facts."""
 
@@ -56,6 +62,7 @@ class ReadingAhead:
         """How many jobs hold each transaction."""
         self._jobs: deque[_Job] = deque()
         self._work = Wakeup()
+        self._released = asyncio.Event()
         self._fetching = asyncio.Semaphore(FETCHES_AT_ONCE)
         self._scope: TaskScope | None = None
         self.on_ready: Callable[[], None] = lambda: None
@@ -83,6 +90,27 @@ class ReadingAhead:
         same_sender = [candidate for candidate in candidates if candidate.sender == tx.sender]
         return self._fetch_soon(_Job(same_sender, tx.hash), missing)
 
+    async def prepare_block(
+        self, transactions: Sequence[Transaction], view: StateView, coinbase: Address, time_ms: int
+    ) -> None:
+        """Wait until all facts are here that these transactions read in this order; at most for this time.
+
+        ``coinbase``: the account that gets the tips, which no rehearsal reads. ``view``: the head's state.
+        """
+        with suppress(CannotFetch, TimeoutError):
+            async with asyncio.timeout(time_ms / 1000):
+                try:
+                    view.account(coinbase)
+                except NotHere as lacking:
+                    await self._pinned.fetch(lacking)
+                for tx in transactions:
+                    while tx.hash in self._held:
+                        self._released.clear()
+                        await self._released.wait()
+                # after the transactions of other senders, one may read more than it did alone
+                while missing := await self._runtime.workers.run(self._rehearse, transactions):
+                    await self._pinned.fetch(_together(list(missing.values())))
+
     def _add(self, job: _Job) -> None:
         self._jobs.append(job)
         self._work.ring()
@@ -91,6 +119,7 @@ class ReadingAhead:
         self._held[job.held] -= 1
         if not self._held[job.held]:
             del self._held[job.held]
+            self._released.set()
 
     async def _rehearse_jobs(self) -> None:
         while True:
@@ -101,8 +130,7 @@ class ReadingAhead:
             for job in jobs:
                 lacking = [tx.hash for tx in job.transactions if tx.hash in missing]
                 if lacking and job.fetches < ROUNDS_MAX:
-                    facts = dict.fromkeys(fact for tx_hash in lacking for fact in missing[tx_hash].facts)
-                    together = NotHere(*facts, block=missing[lacking[0]].block)
+                    together = _together([missing[tx_hash] for tx_hash in lacking])
                     self._fetch_soon(_Job(job.transactions, lacking[0], job.fetches + 1), together)
                 self._release(job)
             self.on_ready()

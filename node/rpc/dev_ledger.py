@@ -14,7 +14,7 @@ from typing import Final
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.feed import NewHead, News
 from evmesh.node.chain.ledger import Ledger
-from evmesh.node.primitives.scalars import Address, Hash32
+from evmesh.node.primitives.scalars import Address, Hash32, word_to_address
 from evmesh.node.rpc.dev_console import NAME
 from evmesh.node.rpc.dev_transactions import INCLUDED_WITHIN_MS, DevTransactions
 from evmesh.node.rpc.errors import invalid_params, refused
@@ -38,6 +38,8 @@ MINED_MAX: Final = 100_000
 """The maximum number of blocks for one call."""
 SENT_ALONG_BYTES_MAX: Final = 1024 * 1024
 """An order for a block contains waiting transactions up to this size, which is that of some 5,000 transfers."""
+STATE_WAIT_MS: Final = 20_000
+"""How long a request for a block waits for the state of another chain that the waiting transactions read."""
 TIME_MAX: Final = 2**40
 """In Unix seconds."""
 
@@ -95,8 +97,13 @@ class LedgerDesk(DevTransactions):
             raise invalid_params(f"invalid argument 0: at most {MINED_MAX} blocks can be made at once")
         if step >= TIME_MAX:
             raise refused("too far ahead")
+        ahead = self._chain.ahead
+        if ahead is not None and blocks and self._pool:
+            head, chosen = self._chain.head, self.settings().coinbase
+            coinbase = head.coinbase if chosen is None else word_to_address(chosen)
+            await ahead.prepare_block(list(self._pool.candidates()), self._chain.view_at(head), coinbase, STATE_WAIT_MS)
         alone = self._chain.genesis.consensus.facts.alone
-        waiting = () if alone else self._sent_along()
+        waiting = () if alone and ahead is None else self._sent_along()
         while blocks > 0:
             if step > 1 and self.settings().next_time is None:
                 await self.set_next_time(max(self._ledger.time(), self._chain.head.timestamp) + step)

@@ -1,5 +1,6 @@
 """Simulated networks on another chain's state: a real chain of this machine, which is away after the first run."""
 
+import asyncio
 import json
 import socket
 
@@ -9,8 +10,11 @@ from evmesh.network.__main__ import run
 from evmesh.network.failures import BadInput
 from evmesh.network.lab.net import Contract
 from evmesh.network.load.contracts import load_artifact
+from evmesh.network.simulator import remote
 from evmesh.network.simulator.runs import FailureFile
+from evmesh.node.chain.pinned_facts import CannotFetch
 from evmesh.node.consensus.validators import ValidatorSet
+from evmesh.node.primitives.hexadecimal import to_data
 
 
 @pytest.fixture
@@ -107,6 +111,72 @@ def test_many_transactions_of_a_sender_need_few_blocks(origin, evmesh_start, tmp
         height = net[0].block_number()
         last = max(int(net.wait_included(one)["blockNumber"], 16) for one in sent)
     assert last <= height + 3
+
+
+@pytest.fixture(params=[1, 4], ids=["one node", "four nodes"])
+def mined_by_hand(request, origin, evmesh_start, tmp_path):
+    settings = {"fork_url": origin[0].url, "fork_block_number": origin[0].block_number(), "fork_cache": str(tmp_path)}
+    with evmesh_start(on="simulator", dev=True, nodes=request.param, **settings) as net:
+        net[0].rpc("evm_setIntervalMining", 0)
+        yield net
+
+
+def send(net, sender, to, data="0x"):
+    """With a gas limit, because an estimate would fetch the state."""
+    fields = {"from": to_data(net.accounts[sender].address), "to": to_data(to), "data": data, "gas": hex(100_000)}
+    return net[0].rpc("eth_sendTransaction", fields)
+
+
+def mine(net):
+    net[0].rpc("evm_mine")
+    return net[0].rpc("eth_getBlockByNumber", "latest", False)["transactions"]
+
+
+@pytest.mark.parametrize("answer_ms", [(1, 5), (1_000, 2_000)], ids=["quick server", "slow server"])
+def test_evm_mine_includes_what_was_sent_before(mined_by_hand, origin, monkeypatch, answer_ms):
+    net = mined_by_hand
+    monkeypatch.setattr(remote, "QUICK_MS", answer_ms)
+
+    def transfer(sender, to):
+        return send(net, sender, origin.token.address, f"0xa9059cbb{to.hex():0>64}{7:064x}")
+
+    for turn in range(4):  # each node proposes
+        sent = [send(net, 5, bytes([0xA0 + turn] * 20))]
+        assert mine(net) == sent
+        # only with the tokens from the first does the second get as far as the recipient's balance
+        sent = [transfer(1, net.accounts[2 + turn].address), transfer(2 + turn, bytes([0xB0 + turn] * 20))]
+        assert mine(net) == sent
+        assert net[0].rpc("eth_getTransactionReceipt", sent[1])["status"] == "0x1"
+    net[0].rpc("anvil_setCoinbase", "0x" + "cc" * 20)
+    sent = [send(net, 5, net.accounts[6].address)]
+    assert mine(net) == sent
+
+
+def test_the_proposer_fetches_what_only_the_real_block_reads(mined_by_hand, origin, monkeypatch):
+    net = mined_by_hand
+    monkeypatch.setattr(remote, "QUICK_MS", (1, 5))
+    net[0].rpc("anvil_setCode", to_data(origin.token.address), "0x4254")  # reads the slot of the block's timestamp
+    for _ in range(4):
+        net[0].rpc("evm_increaseTime", 100)
+        sent = send(net, 5, origin.token.address)
+        assert mine(net) == [sent]
+
+
+@pytest.mark.parametrize("trouble", ["fails", "is silent"])
+def test_evm_mine_goes_on_without_a_transaction_whose_state_does_not_come(mined_by_hand, monkeypatch, trouble):
+    net, fetch, absent = mined_by_hand, remote.SimulatedRemote.fetch, b"\xaa" * 20
+
+    async def not_that_account(server, facts):
+        if absent in facts:
+            await asyncio.sleep(0.1 if trouble == "fails" else 100)
+            raise CannotFetch("the server is down")
+        await fetch(server, facts)
+
+    monkeypatch.setattr(remote.SimulatedRemote, "fetch", not_that_account)
+    waiting, sent = send(net, 5, absent), send(net, 6, b"\xbb" * 20)
+    assert mine(net) == [sent]
+    monkeypatch.setattr(remote.SimulatedRemote, "fetch", fetch)
+    assert mine(net) == [waiting]
 
 
 def test_what_does_not_fit_is_refused(evmesh_start, capsys):
