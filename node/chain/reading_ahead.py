@@ -64,6 +64,8 @@ class ReadingAhead:
         self._work = Wakeup()
         self._released = asyncio.Event()
         self._fetching = asyncio.Semaphore(FETCHES_AT_ONCE)
+        self.revision = 0
+        """Grows whenever a transaction stops waiting."""
         self._scope: TaskScope | None = None
         self.on_ready: Callable[[], None] = lambda: None
         """Called when a transaction is ready for a block."""
@@ -119,6 +121,7 @@ class ReadingAhead:
         self._held[job.held] -= 1
         if not self._held[job.held]:
             del self._held[job.held]
+            self.revision += 1
             self._released.set()
 
     async def _rehearse_jobs(self) -> None:

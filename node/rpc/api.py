@@ -50,7 +50,7 @@ def make_api(backend: Backend) -> Api:
     """Create the services for a backend. Needs a running event loop."""
     chain, limits, runtime = backend.chain, backend.limits, backend.runtime
     lane = WorkLane(runtime.workers, runtime.clock, limits.call_time_ms, limits.calls_queued_max)
-    pending = PendingBlocks(chain, backend.pool, backend.vm, runtime.clock, lane)
+    pending = PendingBlocks(chain, backend.pool, backend.vm, runtime.clock, lane, backend.ledger)
     blocks = BlockLookup(chain, lane, pending)
     return Api(
         backend=backend,

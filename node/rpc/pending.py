@@ -13,6 +13,7 @@ from collections.abc import Awaitable
 from typing import Any, Final
 
 from evmesh.node.chain.chain import Chain
+from evmesh.node.chain.ledger import Ledger
 from evmesh.node.evm.machine import VirtualMachine
 from evmesh.node.execution.builder import PayloadAttributes, build_block
 from evmesh.node.primitives.frozen import frozen
@@ -29,6 +30,8 @@ from evmesh.node.types.transactions import Transaction
 
 BUILD_MS_MAX: Final = 250
 """The pending block omits transactions that cannot be executed within this time."""
+STATE_WAIT_MS: Final = 3_000
+"""Before that, it may wait so long for the state of another chain. Calls behind it must stay within their limit."""
 CREDIT_MS_MAX: Final = 500
 SHARE: Final = 5
 """Building may use one fifth of the time. Unused time is saved, up to CREDIT_MS_MAX."""
@@ -40,7 +43,7 @@ class PendingBlock:
 
     parent_hash: Hash32
     revision: int
-    """TxPool.revision at the start of building."""
+    """That of the candidates at the start of building."""
     block: Block
     view: StateView
 
@@ -48,8 +51,11 @@ class PendingBlock:
 class PendingBlocks:
     """Builds the pending block and keeps the last one."""
 
-    def __init__(self, chain: Chain, pool: TxPool, vm: VirtualMachine, clock: Clock, lane: WorkLane) -> None:
+    def __init__(
+        self, chain: Chain, pool: TxPool, vm: VirtualMachine, clock: Clock, lane: WorkLane, ledger: Ledger | None = None
+    ) -> None:
         self._chain = chain
+        self._ledger = ledger
         self._pool = pool
         self._vm = vm
         self._clock = clock
@@ -81,7 +87,12 @@ class PendingBlocks:
         last = self.current()
         if last is None:
             return True
-        return last.revision != self._pool.revision and self._credit() > 0
+        return last.revision != self._revision() and self._credit() > 0
+
+    def _revision(self) -> int:
+        """Grows when the pool changes, and when the state of another chain has come for a transaction."""
+        ahead = self._chain.ahead
+        return self._pool.revision + (0 if ahead is None else ahead.revision)
 
     def _credit(self) -> float:
         now_ms = self._clock.monotonic_ms()
@@ -102,7 +113,12 @@ class PendingBlocks:
                 self._finished = self._begun
 
     async def _build_in_worker(self) -> None:
-        head, revision = self._chain.head, self._pool.revision
+        ahead, ledger = self._chain.ahead, self._ledger
+        if ahead is not None and ledger is not None and not ledger.position.settings.automine:
+            # users who make blocks by hand estimate a transaction on the effects of those that they have just sent
+            view = self._chain.view_at(self._chain.head)
+            await ahead.prepare_block(list(self._pool.candidates()), view, ZERO_ADDRESS, STATE_WAIT_MS)
+        head, revision = self._chain.head, self._revision()
         candidates = [tx for tx in self._pool.candidates() if not self._chain.is_left_out(tx)]
         began_ms = self._clock.monotonic_ms()
         try:

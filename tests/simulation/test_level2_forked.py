@@ -152,6 +152,21 @@ def test_evm_mine_includes_what_was_sent_before(mined_by_hand, origin, monkeypat
     assert mine(net) == sent
 
 
+def test_the_pending_block_has_what_was_sent_before(mined_by_hand, monkeypatch):
+    net = mined_by_hand
+
+    def pending():
+        return net[0].rpc("eth_getBlockByNumber", "pending", False)["transactions"]
+
+    first = send(net, 5, b"\xaa" * 20)
+    assert pending() == [first]
+    monkeypatch.setattr(remote, "QUICK_MS", (10_000, 10_001))
+    second = send(net, 5, b"\xbb" * 20)
+    assert pending() == [first], "a request does not wait that long"
+    net.sleep(10)
+    assert pending() == [first, second]
+
+
 def test_the_proposer_fetches_what_only_the_real_block_reads(mined_by_hand, origin, monkeypatch):
     net = mined_by_hand
     monkeypatch.setattr(remote, "QUICK_MS", (1, 5))
