@@ -14,7 +14,7 @@ import orjson
 from evmesh.node.chain.chain import Chain
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
-from evmesh.node.primitives.scalars import Address, Hash32
+from evmesh.node.primitives.scalars import U64_MAX, Address, Hash32
 from evmesh.node.rpc import encoding
 from evmesh.node.rpc.api import Api
 from evmesh.node.rpc.dumped_blocks import block_entry, read_blocks, transaction_entries
@@ -69,7 +69,7 @@ def _text(chain: Chain, head: Header) -> Iterator[bytes]:
         "beneficiary": to_data(head.coinbase),
         "timestamp": to_quantity(head.timestamp),
         "gas_limit": head.gas_limit,
-        "basefee": head.base_fee_per_gas or 0,
+        "basefee": min(head.base_fee_per_gas or 0, U64_MAX),  # anvil's field has 64 bits; the header has all
         "difficulty": "0x0",
         "prevrandao": to_data(head.prev_randao),
         "blob_excess_gas_and_price": {"excess_blob_gas": head.excess_blob_gas or 0, "blob_gasprice": 1},

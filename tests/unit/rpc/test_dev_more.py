@@ -85,3 +85,12 @@ async def test_additions_at_the_same_time_all_count(dev: Any) -> None:
     assert await dev.ask("eth_getBalance", SOMEBODY) == "0x5"
     ahead = await asyncio.gather(*(dev.ask("evm_increaseTime", 1_000) for _ in range(5)))
     assert sorted(round(seconds, -3) for seconds in ahead) == [1_000, 2_000, 3_000, 4_000, 5_000]
+
+
+async def test_a_dump_has_a_base_fee_that_is_too_large_for_anvils_field(dev: Any) -> None:
+    await dev.ask("anvil_setNextBlockBaseFeePerGas", hex(2**70))
+    await dev.ask("evm_mine")
+    dump = await dev.ask("anvil_dumpState")
+    await dev.ask("anvil_reset")
+    await dev.ask("anvil_loadState", dump)
+    assert (await dev.ask("eth_getBlockByNumber", "0x1", False))["baseFeePerGas"] == hex(2**70)
