@@ -9,19 +9,21 @@ The time for building is limited. When it is used up, clients get the last pendi
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Iterable
 from typing import Any, Final
 
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.ledger import Ledger
+from evmesh.node.chain.pinned_facts import CannotFetch
 from evmesh.node.evm.machine import VirtualMachine
 from evmesh.node.execution.builder import PayloadAttributes, build_block
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import ZERO_ADDRESS, Hash32
 from evmesh.node.rpc.parameters import Tag
-from evmesh.node.rpc.work_lane import WorkLane
+from evmesh.node.rpc.work_lane import Deadline, WorkLane
 from evmesh.node.runtime.clock import Clock
 from evmesh.node.state.overrides import OverlayView
+from evmesh.node.state.pinned import NotHere
 from evmesh.node.state.view import StateView
 from evmesh.node.txpool.pool import TxPool
 from evmesh.node.types.blocks import Block, Header
@@ -31,7 +33,7 @@ from evmesh.node.types.transactions import Transaction
 BUILD_MS_MAX: Final = 250
 """The pending block omits transactions that cannot be executed within this time."""
 STATE_WAIT_MS: Final = 3_000
-"""Before that, it may wait so long for the state of another chain. Calls behind it must stay within their limit."""
+"""Building may also wait so long for the state of another chain. Calls behind it must stay within their limit."""
 CREDIT_MS_MAX: Final = 500
 SHARE: Final = 5
 """Building may use one fifth of the time. Unused time is saved, up to CREDIT_MS_MAX."""
@@ -113,20 +115,49 @@ class PendingBlocks:
                 self._finished = self._begun
 
     async def _build_in_worker(self) -> None:
-        ahead, ledger = self._chain.ahead, self._ledger
+        ahead, ledger, deadline = self._chain.ahead, self._ledger, Deadline(self._clock, STATE_WAIT_MS)
         if ahead is not None and ledger is not None and not ledger.position.settings.automine:
             # users who make blocks by hand estimate a transaction on the effects of those that they have just sent
             view = self._chain.view_at(self._chain.head)
-            await ahead.prepare_block(list(self._pool.candidates()), view, ZERO_ADDRESS, STATE_WAIT_MS)
+            await ahead.prepare_block(list(self._pool.candidates()), view, ZERO_ADDRESS, deadline.left_ms)
         head, revision = self._chain.head, self._revision()
         candidates = [tx for tx in self._pool.candidates() if not self._chain.is_left_out(tx)]
+        while True:
+            untried = iter(candidates)
+            try:
+                self._last = await self._build_on_credit(head, revision, untried)
+                return
+            except NotHere as missing:
+                index = len(candidates) - len(list(untried)) - 1  # of the transaction that lacks the fact
+                if index < 0:
+                    raise
+                if not await self._fetched(missing, deadline):
+                    # one transaction must not make all requests fail; the next request tries it again
+                    del candidates[index : None if deadline.passed() else index + 1]
+                    revision = -1
+
+    async def _fetched(self, missing: NotHere, deadline: Deadline) -> bool:
+        """Whether facts of the pinned block have come in time."""
+        assert self._chain.pinned is not None, "only its state raises NotHere"
+        if deadline.passed():
+            return False
+        try:
+            async with asyncio.timeout(deadline.left_ms / 1000):
+                await self._chain.pinned.fetch(missing)
+        except (CannotFetch, TimeoutError):
+            return False
+        return True
+
+    async def _build_on_credit(
+        self, head: Header, revision: int, candidates: Iterable[Transaction]
+    ) -> PendingBlock | None:
         began_ms = self._clock.monotonic_ms()
         try:
-            self._last = await self._lane.run(self._build, head, revision, candidates)
+            return await self._lane.run(self._build, head, revision, candidates)
         finally:
             self._credit_ms -= self._clock.monotonic_ms() - began_ms
 
-    def _build(self, head: Header, revision: int, candidates: list[Transaction]) -> PendingBlock | None:
+    def _build(self, head: Header, revision: int, candidates: Iterable[Transaction]) -> PendingBlock | None:
         chain, clock = self._chain, self._clock
         timestamp = chain.next_timestamp(head)
         deadline_ms = clock.monotonic_ms() + BUILD_MS_MAX

@@ -178,7 +178,7 @@ def test_the_proposer_fetches_what_only_the_real_block_reads(mined_by_hand, orig
 
 
 @pytest.mark.parametrize("trouble", ["fails", "is silent"])
-def test_evm_mine_goes_on_without_a_transaction_whose_state_does_not_come(mined_by_hand, monkeypatch, trouble):
+def test_blocks_go_on_without_a_transaction_whose_state_does_not_come(mined_by_hand, monkeypatch, trouble):
     net, fetch, absent = mined_by_hand, remote.SimulatedRemote.fetch, b"\xaa" * 20
 
     async def not_that_account(server, facts):
@@ -189,6 +189,7 @@ def test_evm_mine_goes_on_without_a_transaction_whose_state_does_not_come(mined_
 
     monkeypatch.setattr(remote.SimulatedRemote, "fetch", not_that_account)
     waiting, sent = send(net, 5, absent), send(net, 6, b"\xbb" * 20)
+    assert net[0].rpc("eth_getBlockByNumber", "pending", False)["transactions"] == [sent]
     assert mine(net) == [sent]
     monkeypatch.setattr(remote.SimulatedRemote, "fetch", fetch)
     assert mine(net) == [waiting]
