@@ -240,7 +240,9 @@ def test_bisect_finds_the_mistake_of_ethereumjs(shell, client):
     try:
         cluster.json("deploy", "examples/Counter.json", "--from", "0")
         done = cluster.json("call", "Counter.increment", "--from", "0", "--wait", "included")
-        wait_until(lambda: "invalid, which is valid here" in cluster.run("why")[1], 60, "the refusal to be seen")
+        wait_until(lambda: cluster.clients[3].call("evmesh_consensus")["executionClient"]["refuses"], 60, "the refusal")
+        # it names the latest problem: the refusal, or a wrong block that the client has built since
+        wait_until(lambda: "evmesh bisect n0 n3" in cluster.run("why")[1], 60, "the client to be named as the cause")
         code, out, err = cluster.run("bisect", "n0", "n3")
         assert code == 3, err
         assert f"transaction  0 {done['hash']}" in out
