@@ -264,7 +264,7 @@ class Ledger:
                 gas_limit_target=settings.gas_limit or self._chain.genesis.gas_limit,
             )
             some = candidates[: self._transactions_max]
-            patient = bool(order.transactions) and not index  # a user expects them in this block
+            patient = index == 0 and bool(order.transactions)  # the user expects these in the first block
             built = await self._chain.build_payload(parent.hash, chosen, some, deadline_ms, patient)
             parent = built.block.header
             settings = after_block(settings, parent, clock)

@@ -273,7 +273,8 @@ class Payloads:
         """Yield transactions that are not too slow. Times each: the builder executes it before it takes the next."""
         clock = self._runtime.clock
         for tx in candidates:
-            if tx.hash in self._too_slow if with_held else self.is_left_out(tx):
+            left_out = (tx.hash in self._too_slow) if with_held else self.is_left_out(tx)
+            if left_out:
                 continue
             began_ms = clock.monotonic_ms()
             self._tried = tx

@@ -95,7 +95,7 @@ class ReadingAhead:
     async def prepare_block(
         self, transactions: Sequence[Transaction], view: StateView, coinbase: Address, time_ms: int
     ) -> None:
-        """Wait until all facts are here that these transactions read in this order; at most for this time.
+        """Fetch the facts that a block with these transactions reads. Gives up after ``time_ms``, or if a fetch fails.
 
         ``coinbase``: the account that gets the tips, which no rehearsal reads. ``view``: the head's state.
         """

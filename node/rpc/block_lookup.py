@@ -124,7 +124,7 @@ class BlockLookup:
         return found
 
     async def from_mined(self, block: BlockId, read: Callable[[Block], T]) -> T:
-        """Call ``read`` with the block. For a large block a worker thread loads it and calls. Raises as ``mined``."""
+        """Load the block and call ``read`` with it, in a worker thread if the block is large. Raises as ``mined``."""
         header = None if block is Tag.PENDING else self.find(block)
         if header is None:
             raise _not_found(block)

@@ -69,7 +69,7 @@ def _text(chain: Chain, head: Header) -> Iterator[bytes]:
         "beneficiary": to_data(head.coinbase),
         "timestamp": to_quantity(head.timestamp),
         "gas_limit": head.gas_limit,
-        "basefee": min(head.base_fee_per_gas or 0, U64_MAX),  # anvil's field has 64 bits; the header has all
+        "basefee": min(head.base_fee_per_gas or 0, U64_MAX),  # anvil's field has 64 bits; headers have the true fee
         "difficulty": "0x0",
         "prevrandao": to_data(head.prev_randao),
         "blob_excess_gas_and_price": {"excess_blob_gas": head.excess_blob_gas or 0, "blob_gasprice": 1},

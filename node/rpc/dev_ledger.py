@@ -103,6 +103,7 @@ class LedgerDesk(DevTransactions):
             coinbase = head.coinbase if chosen is None else word_to_address(chosen)
             await ahead.prepare_block(list(self._pool.candidates()), self._chain.view_at(head), coinbase, STATE_WAIT_MS)
         alone = self._chain.genesis.consensus.facts.alone
+        # a single node needs them in the order only to make its proposer wait for another chain's state
         waiting = () if alone and ahead is None else self._sent_along()
         while blocks > 0:
             if step > 1 and self.settings().next_time is None:

@@ -62,7 +62,7 @@ def _error(message: str) -> str:
 
 
 def depth_first(tree: Json) -> Iterator[tuple[Json, list[int]]]:
-    """Each call with the indices on the path from the root. The next step changes that list.
+    """Each call with the indices on the path from the root. Copy the list to keep it: it is reused.
 
     There is no recursion, because calls nest deeper than Python allows.
     """

@@ -15,7 +15,7 @@ from evmesh.node.trie.node_cache import NodeCache
 from evmesh.node.trie.nodes import NodeSource
 
 SPARE_NODES: Final = 8_192
-"""Trie nodes of earlier roots that stay in memory, beside as many as the last complete commit made."""
+"""How many replaced trie nodes may pile up, in addition to a number that grows with the changes."""
 
 
 class RunningRoot:
