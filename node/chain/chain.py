@@ -347,6 +347,10 @@ class Chain:
         """The trie nodes of the state after a block, for proofs."""
         return self._views.nodes_of(self._views.ground(header).root)
 
+    def nodes_of(self, root: Hash32) -> NodeSource:
+        """The trie nodes of the state with this root."""
+        return self._views.nodes_of(root)
+
     def block_hashes(self, parent: Header) -> Callable[[int], Hash32]:
         """A function from height to block hash, for BLOCKHASH in a child of ``parent``."""
         return self._views.block_hashes(parent)

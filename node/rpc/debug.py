@@ -48,6 +48,7 @@ from evmesh.node.state.account import decode_account
 from evmesh.node.state.commit import commit
 from evmesh.node.state.journal import JournaledState
 from evmesh.node.state.overrides import OverlayView, overridden
+from evmesh.node.state.pinned import ChangedNodes
 from evmesh.node.state.view import StateView, account_key, is_state_root, slot_key
 from evmesh.node.trie.nodes import NodeSource
 from evmesh.node.trie.trie import Trie
@@ -258,8 +259,7 @@ async def debug_intermediate_roots(
     """The state root after each transaction of a block."""
     block = api.blocks.mined(BlockHash(block_hash))
     replay = make_replay(api, block, trace_deadline(api, config))
-    nodes = api.backend.chain.nodes_at(block.header)
-    roots = await replayed(api, intermediate_roots, replay, nodes)
+    roots = await replayed(api, intermediate_roots, replay, api.backend.chain.nodes_of(replay.view.root))
     return [to_data(root) for root in roots]
 
 
@@ -270,7 +270,7 @@ async def debug_storage_range_at(
     """A contract's storage before transaction ``transaction_index`` of a block, in trie order, from ``start`` on.
 
     Slots are identified by their hashes. ``key`` is the slot itself if an earlier transaction of the block changed it,
-    else null.
+    else null. On a forked network this is an error for a contract with storage on the other chain.
     """
     found = api.blocks.mined(block)
     if len(start) > 32:
@@ -278,7 +278,7 @@ async def debug_storage_range_at(
     if found.number and transaction_index >= max(1, len(found.transactions)):
         raise refused(f"transaction index {transaction_index} out of range for block {to_data(found.hash)}")
     replay = make_replay(api, found, trace_deadline(api))
-    nodes = api.backend.chain.nodes_at(found.header)
+    nodes = api.backend.chain.nodes_of(replay.view.root)
     return await replayed(
         api, _storage_range, replay, nodes, transaction_index, address, start, min(most, STORAGE_RANGE_MAX)
     )
@@ -295,6 +295,14 @@ def _storage_range(replay: Replay, nodes: NodeSource, index: int, address: Addre
 
     encoded = Trie(before.root, source).get(account_key(address))
     root = EMPTY_TRIE_ROOT if encoded is None else decode_account(encoded).storage_root
+    if isinstance(nodes, ChangedNodes):
+        if encoded is None:
+            root = nodes.storage_root(address)
+        if ChangedNodes(source, nodes.pinned).has_rest(root):
+            raise refused(
+                f"the slots of {to_data(address)} cannot be listed: its storage is partly on the forked chain; "
+                "read single slots with eth_getStorageAt"
+            )
     known = {slot_key(slot): slot for slot in (change.slots if change is not None else ())}
     storage: Json = {}
     for key, value in Trie(root, source).items(start):

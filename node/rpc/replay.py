@@ -62,8 +62,7 @@ async def replay_block(api: Api, encoded: bytes, operations: bytes | None = None
     block = decoded_block(encoded)
     deadline = trace_deadline(api)
     replay = make_replay(api, block, deadline, _decode_operations(operations), state)
-    nodes = api.backend.chain.nodes_at(api.backend.chain.head)
-    return await replayed(api, _replay, replay, nodes)
+    return await replayed(api, _replay, replay, api.backend.chain.nodes_of(replay.view.root))
 
 
 def _replay(replay: Replay, nodes: NodeSource) -> Json:

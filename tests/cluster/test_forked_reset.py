@@ -81,3 +81,37 @@ def test_all_nodes_start_again_from_another_block(start_network, tmp_path):
     block_hash = origin[0].rpc("eth_getBlockByNumber", hex(blocks[1]), False)["hash"]
     pinned = {"chainId": CHAIN_ID, "forkBlockNumber": blocks[1], "forkBlockHash": block_hash}
     assert net[0].rpc("hardhat_metadata")["forkedNetwork"] == pinned
+
+
+@pytest.mark.timeout(300)
+def test_a_block_from_before_a_reset_is_replayed_on_its_own_pinned_block(start_network):
+    origin = start_network(nodes=1, consensus="instant", chain_id=CHAIN_ID)
+    origin.wait_included(origin.send(value=1))
+    without_token = origin[0].block_number()
+    token = origin.deploy("DemoToken", 1000)
+    net = start_network(nodes=1, fork_url=origin[0].url, dev=True)
+    copy = Contract(net, token.address, load_artifact("DemoToken"))
+    receipt = net.wait_included(copy.send("transfer", origin.accounts[1].address, 5))
+    raw = net[0].rpc("debug_getRawBlock", receipt["blockNumber"])
+    before = net[0].rpc("evmesh_replayBlock", raw)
+    net[0].rpc("anvil_reset", forking(number=without_token))
+    assert net[0].rpc("evmesh_replayBlock", raw, "0xc0", before["parentStateRoot"]) == before
+
+
+@pytest.mark.timeout(300)
+def test_storage_is_listed_only_if_all_of_it_is_here(start_network):
+    origin = start_network(nodes=1, consensus="instant", chain_id=CHAIN_ID)
+    theirs = origin.deploy("DemoToken", 1000)
+    net = start_network(nodes=1, fork_url=origin[0].url, dev=True)
+    ours = net.deploy("DemoToken", 1000)
+    copy = Contract(net, theirs.address, load_artifact("DemoToken"))
+
+    def listed(contract):
+        block = net.wait_included(ours.send("transfer", net.accounts[1].address, 0))["blockHash"]
+        return net[0].rpc("debug_storageRangeAt", block, 0, "0x" + contract.address.hex(), "0x", 100)["storage"]
+
+    assert f"0x{1000:064x}" in [slot["value"] for slot in listed(ours).values()]
+    for _ in ("unchanged", "changed"):
+        with pytest.raises(RpcError, match=r"its storage is partly on the forked chain.*eth_getStorageAt"):
+            listed(copy)
+        net.wait_included(copy.send("transfer", net.accounts[1].address, 5))
