@@ -169,5 +169,6 @@ def _consensus(manifest: Manifest, validators: Sequence[tuple[Address, int]]) ->
         **({"dev": True} if manifest.dev else {}),
         **({"mining": manifest.blocks_come} if manifest.blocks_come else {}),
         **({"codeSizeLimit": manifest.code_size_limit} if manifest.code_size_limit else {}),
+        **({} if manifest.tx_gas_cap else {"txGasCap": False}),
         "validators": [{"address": checksum_address(address), "weight": weight} for address, weight in validators],
     }

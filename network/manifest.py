@@ -33,7 +33,7 @@ pending_hash = false        # with dev: the pending block has a hash, as in anvi
 vhosts = ["node.example"]   # more host names for the nodes; localhost, addresses and private names always work
 genesis = "genesis.json"    # a geth genesis file
 fork_url = ["https://…"]    # start with the state of another chain from this node; "$NAME": an environment variable
-fork_block_number = 24000000  # the block of the other chain; default: the latest
+fork_block_number = 24000000  # the block of the other chain; default: the latest; -5: five before the latest
 fork_header = ["Authorization: Bearer …"]  # HTTP headers for requests to fork_url
 fork_retries = 5            # the number of retries for a request
 fork_rate = 0               # calls per second; 0: no limit
@@ -103,6 +103,8 @@ class Manifest:
     gas_limit: int = 30_000_000
     code_size_limit: int = 0
     """Of a contract, in bytes; 0: the fork's limit."""
+    tx_gas_cap: bool = True
+    """False: a transaction may have more gas than EIP-7825 allows."""
     base_fee: int = INITIAL_BASE_FEE
     """The base fee of the genesis block in wei."""
     number: int = 0

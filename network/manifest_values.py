@@ -26,6 +26,7 @@ NODES_MAX: Final = 64
 KEYS_MAX: Final = 64
 """The maximum number of validators for one node."""
 ACCOUNTS_MAX: Final = 1000
+GAS_LIMIT_MAX: Final = 2**63 - 1
 
 
 def read_value(read: Callable[[object], Any], value: object, where: str) -> Any:
@@ -161,10 +162,11 @@ READERS: Final[Mapping[str, Callable[[object], Any]]] = {
     "order": _choice(POOL_ORDERS),
     "max_transactions": _number(0, 2**31),
     "number": _number(0, 2**53),
-    "gas_limit": _number(5_000, 2**63 - 1),
+    "gas_limit": _number(5_000, GAS_LIMIT_MAX),
     "code_size_limit": _number(0, CODE_BYTES_MAX),
+    "tx_gas_cap": _flag,
     "base_fee": _number(0, 2**63 - 1),
-    "timestamp": _number(1, 2**40),
+    "timestamp": _number(0, 2**40),
     "host": _text,
     "port": _number(0, 65535),
     "p2p_port": _number(0, 65535),
@@ -180,7 +182,7 @@ READERS: Final[Mapping[str, Callable[[object], Any]]] = {
     "pending_hash": _flag,
     "genesis": _path,
     "fork_url": lambda value: tuple(read_url(_text(url)) for url in _several(value)),
-    "fork_block_number": _number(1, 2**63 - 2),
+    "fork_block_number": _number(-(2**63), 2**63 - 2),
     "fork_header": lambda value: tuple(read_header(_text(header)) for header in _several(value)),
     "fork_retries": _number(0, 100),
     "fork_rate": _number(0, 100_000),

@@ -31,6 +31,7 @@ from evmesh.network.failures import BadInput, Busy, Failure
 from evmesh.network.hardfork import parse_hardfork
 from evmesh.network.manifest import Manifest
 from evmesh.network.user_files import number_of
+from evmesh.node.config import RpcSettings
 from evmesh.node.execution.fees import INITIAL_BASE_FEE
 from evmesh.node.keys import NEW_KEYS_FILE, KeyFileError, read_key, write_key
 from evmesh.node.p2p.identity import Identity
@@ -41,6 +42,8 @@ SEED_BYTES: Final = 32
 GENESIS_FILE: Final = "genesis.json"
 JWT_FILE: Final = "jwt.hex"
 PAGE_PORTS_TRIED: Final = 100
+DEV_CALL_GAS_MAX: Final = 10**9
+"""On development networks calls and estimates get the gas of a block, as in anvil, up to this much."""
 _SHIFT: Final = 100
 """The distance to the next ports, which are used if another evmesh network has the default ones."""
 
@@ -72,6 +75,7 @@ def choose_places(manifest: Manifest) -> tuple[dict[str, Place], str]:
     but users learn of any other program on port 8545.
     """
     names = manifest.node_names()
+    ports.check_host(manifest.host)
     http, http_note, http_busy = _choose(manifest, "port", "--port")
     p2p, p2p_note, p2p_busy = _choose(manifest, "p2p_port", "--p2p-port", taken=set(http))
     if http_busy or p2p_busy:
@@ -380,6 +384,7 @@ def _new_node_key(run: RunDirectory, name: str, given: bytes | None) -> bytes:
 def _node_toml(manifest: Manifest, name: str, place: Place, bootnodes: list[str], voters: list[Account]) -> str:
     """The configuration of one node. Paths are relative to the file, so the directory can be moved or mounted."""
     own, clients = manifest.of_node(name), dict(manifest.client)
+    gas_cap = min(manifest.gas_limit, DEV_CALL_GAS_MAX)
     lines = [
         f"# {name} of an evmesh network; run it with: python -m evmesh.node --config node.toml",
         "[node]",
@@ -407,6 +412,7 @@ def _node_toml(manifest: Manifest, name: str, place: Place, bootnodes: list[str]
         *(['dev_keys_file = "dev.keys"'] if manifest.dev else []),
         f"cors_origins = {_list(manifest.cors)}",
         f"allowed_hosts = {_list((*place.allowed_hosts, *manifest.vhosts))}",
+        *([f"gas_cap = {gas_cap}"] if manifest.dev and gas_cap > RpcSettings().gas_cap else []),
         *(["pending_hash = true"] if manifest.pending_hash else []),
         "",
         "[consensus]",

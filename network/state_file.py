@@ -32,8 +32,14 @@ SLOTS_AT_ONCE: Final = 4096
 Json = dict[str, Any]
 
 
-def read(path: Path) -> Json:
+def file_at(place: Path) -> Path:
+    """The file that a user means: a folder stands for the state.json in it."""
+    return place / "state.json" if place.is_dir() else place
+
+
+def read(place: Path) -> Json:
     """Read a file with JSON, maybe compressed, or with the text that anvil_dumpState returned. Raises BadInput."""
+    path = file_at(place)
     document = _document(read_bytes(path, FILE_BYTES_MAX), path)
     if isinstance(document, str):
         try:
@@ -111,8 +117,8 @@ def _blocks(state: Json, warn: Callable[[str], None]) -> list[Json]:
 
 
 def save(client: NodeClient, place: Path) -> None:
-    """Write the network's state to a file, or to state.json in a folder. Raises Failure, OSError."""
-    target = place / "state.json" if place.is_dir() else place
+    """Write the network's state to a file. Raises Failure, OSError."""
+    target = file_at(place)
     dump = from_data(client.call("anvil_dumpState"))
     part = target.with_name(f"{target.name}.{threading.get_ident()}")
     with gzip.GzipFile(fileobj=io.BytesIO(dump)) as state, part.open("wb") as file:

@@ -18,22 +18,21 @@ from evmesh.node.version import VERSION
 
 _REFUSED: Final = {
     "--ipc --ipcpath": "use HTTP or WebSocket",
-    "--disable-block-gas-limit": "all nodes check the limit; set a higher one with --gas-limit",
     "--disable-pool-balance-checks": "give the account ether with anvil_setBalance, or use anvil_impersonateAccount",
     "--mnemonic-seed-unsafe": "anvil makes the words in its own way; give them with --mnemonic",
     "--fork-transaction-hash": "use --fork-block-number, and send the block's earlier transactions again",
-    "--celo": "the rules are those of Ethereum",
+    "--celo --optimism --tempo": "the rules are those of Ethereum",
 }
 """Options of anvil without a meaning here, and what to do instead."""
 _FLAGS_IGNORED: Final = (
     "--steps-tracing --tracing --print-traces --enable-trace-printing --no-cors --preserve-historical-states "
-    "--no-request-size-limit --enable-tx-gas-limit --tx-gas-limit --disable-min-priority-fee --no-priority-fee "
-    "--no-rate-limit --no-rpc-rate-limit --md"
+    "--no-request-size-limit --disable-min-priority-fee --no-priority-fee "
+    "--no-rate-limit --no-rpc-rate-limit --md --markdown"
 )
 _VALUES_IGNORED: Final = (
-    "--threads --jobs --slots-in-an-epoch --transaction-block-keeper --max-persisted-states --gas-price --color "
-    "--timeout --fork-retry-backoff --fork-chain-id --compute-units-per-second --cups --memory-limit --cache-path "
-    "--prune-history"
+    "-j --threads --jobs --slots-in-an-epoch --transaction-block-keeper --max-persisted-states --gas-price "
+    "--color --timeout --fork-retry-backoff --fork-chain-id --compute-units-per-second --cups --memory-limit "
+    "--cache-path --prune-history"
 )
 
 
@@ -79,8 +78,12 @@ Examples:
 @click.option("--derivation-path", help="Path of the accounts (default m/44'/60'/0'/0/).")
 @click.option("-b", "--block-time", "--blockTime", type=float, help="Seconds between blocks (default: on demand).")
 @click.option("--no-mining", "--no-mine", is_flag=True, help="Only make blocks on evm_mine.")
-@click.option("--chain-id", type=int, help="Chain id (default 31337).")
-@click.option("--gas-limit", type=int, help="Gas of a block (default 30000000).")
+@click.option("--chain-id", "--chain", metavar="ID", help="A number, or mainnet, sepolia, hoodi (default 31337).")
+@click.option("--gas-limit", "--block-gas-limit", type=int, help="Gas of a block (default 30000000).")
+@click.option("--disable-block-gas-limit", is_flag=True, help="The largest limit: 2^63 - 1.")
+@click.option(
+    "--enable-tx-gas-limit", "--tx-gas-limit", "tx_gas_cap", is_flag=True, help="At most 2^24 gas in a transaction."
+)
 @click.option("--code-size-limit", type=int, help="Bytes of the largest contract (default: the limit of the fork).")
 @click.option("--disable-code-size-limit", is_flag=True, help="The largest limit: 256 KiB.")
 @click.option("--block-base-fee-per-gas", "--base-fee", "base_fee", type=int, help="Of the first block, in wei.")
@@ -94,7 +97,7 @@ Examples:
 )
 @click.option("--auto-impersonate", "--auto-unlock", is_flag=True, help="Send transactions from any account.")
 @click.option("--allow-origin", help="Another website that may use all methods; * for all.")
-@click.option("-q", "--quiet", is_flag=True, help="Print nothing.")
+@click.option("-q", "--quiet", "--silent", is_flag=True, help="Print nothing.")
 @artifacts_option("to show where calls fail")
 @click.option("--order", help="Of transactions in blocks: fees (default), or fifo, as they come.")
 @click.option("--max-transactions", type=int, help="In a block (default: no limit).")
@@ -108,16 +111,17 @@ Examples:
 @click.option("--disable-console-log", "--no-console-log", is_flag=True, help="Do not print what contracts say.")
 @click.option("--disable-default-create2-deployer", "--no-create2", "no_create2", is_flag=True, help="Remove its code.")
 @click.option(
-    "-f", "--fork-url", "--rpc-url", metavar="URL[@BLOCK]", help="Start with another chain's state, read from this URL."
+    "-f", "--fork-url", "--rpc-url", multiple=True, metavar="URL[@BLOCK]", help="Start with the state of this chain."
 )
-@click.option("--fork-block-number", type=int, help="The block of the other chain (default: the latest).")
+@click.option("--fork-block-number", type=int, help="Its block (default: the latest); -5: five before the latest.")
 @click.option("--fork-header", multiple=True, metavar="'NAME: VALUE'", help="A header for requests to this URL.")
 @click.option("--retries", "fork_retries", type=int, help="How often a request to it is repeated (default 5).")
 @click.option("--no-storage-caching", is_flag=True, help="Do not keep the other chain's state on disk.")
 @click.version_option(VERSION, "-V", "--version", prog_name="evmesh anvil")
 @_ignored
+@click.option("--format-json", is_flag=True, hidden=True)
 @json_option
-def anvil(as_json: bool, quiet: bool, **flags: Any) -> None:
+def anvil(as_json: bool, format_json: bool, quiet: bool, **flags: Any) -> None:
     """Start a development network with the options, methods and banner of anvil.
 
     It runs until Ctrl-C, and then deletes its files.
@@ -131,4 +135,4 @@ def anvil(as_json: bool, quiet: bool, **flags: Any) -> None:
             # imported here: while this loads, the server loads the node's modules on another core
             from evmesh.network.cli.anvil_steps import run
 
-        run(server, flags, Output(as_json, quiet=quiet))
+        run(server, flags, Output(as_json or format_json, quiet=quiet))

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from evmesh.network import state_file
-from evmesh.network.accounts import random_mnemonic
+from evmesh.network.cli.anvil_settings import settings_of
 from evmesh.network.cli.output import Output
 from evmesh.network.cli.start import stay
 from evmesh.network.client import NodeClient
@@ -21,20 +21,17 @@ from evmesh.network.cluster.warm_server import WarmServer
 from evmesh.network.failures import BadInput, Failure
 from evmesh.network.genesis import FACTORY
 from evmesh.network.manifest import Manifest, NodeManifest
-from evmesh.network.manifest_values import MIXED, READERS
 from evmesh.network.provision import begin, funded_accounts
 from evmesh.node.primitives.hexadecimal import to_data
-from evmesh.node.types.engines import BFT, INSTANT
-from evmesh.node.types.operations import CODE_BYTES_MAX
 
 
 def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
     """Start the network and stay until Ctrl-C. ``flags``: the options of the command. Raises Failure."""
     state: Path | None = flags["state"]
-    source = flags["load_state"] or (state if state is not None and state.exists() else None)
+    source = flags["load_state"] or (state if state is not None and state_file.file_at(state).exists() else None)
     target = flags["dump_state"] or state
     loaded = None if source is None else state_file.read(source)
-    manifest = Manifest().with_values(_settings(flags), "command line")
+    manifest = Manifest().with_values(settings_of(flags, out.progress), "command line")
     if flags["port"]:
         manifest = replace(manifest, node={"n0": NodeManifest(port=flags["port"])})
     directory = begin(manifest.checked(), report=out.progress)
@@ -68,29 +65,6 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
             client.close()
         if not directory.running() and not save_failed:
             directory.remove()
-
-
-def _settings(flags: dict[str, Any]) -> dict[str, Any]:
-    """The settings of the network. Most options have the name of a setting."""
-    given = {key: value for key, value in flags.items() if key in READERS and value not in (None, ())}
-    url, separator, block = (flags["fork_url"] or "").rpartition("@")
-    if separator and block.isdecimal():
-        given |= {"fork_url": url, "fork_block_number": int(block)}
-    if flags["no_mining"]:
-        given["mining"] = False
-    elif flags["mixed_mining"] and flags["block_time"] is not None:
-        given["mining"] = MIXED
-    if flags["mnemonic_random"] is not None:
-        given["mnemonic"] = random_mnemonic(flags["mnemonic_random"])
-    if flags["disable_code_size_limit"]:
-        given["code_size_limit"] = CODE_BYTES_MAX
-    if flags["no_storage_caching"]:
-        given["fork_cache"] = False
-    if flags["allow_origin"] is not None:
-        given["cors"] = [flags["allow_origin"]]
-    engine = INSTANT if flags["nodes"] == 1 else BFT
-    fixed = {"consensus": engine.name, "dev": True, "page": False, "pending_hash": True, "p2p_port": 0, "port": 0}
-    return given | fixed
 
 
 def _prepare(

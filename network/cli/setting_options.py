@@ -39,7 +39,7 @@ _OPTIONS: Final[dict[str, dict[str, Any]]] = {
         "metavar": "URL",
         "help": "Start with another chain's state, read from this URL; repeat for several. '$NAME' reads a variable.",
     },
-    "fork-block-number": {"type": int, "help": "The block of the other chain (default: the latest)."},
+    "fork-block-number": {"type": int, "help": "The other chain's block (default: latest); -5: five before it."},
     "fork-header": {
         "type": _Header(),
         "multiple": True,

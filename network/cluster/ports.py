@@ -11,7 +11,7 @@ from itertools import chain, islice
 from pathlib import Path
 from typing import Final
 
-from evmesh.network.failures import Busy
+from evmesh.network.failures import BadInput, Busy
 from evmesh.network.patience import patient
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.runtime.platform import port_holder
@@ -43,6 +43,18 @@ def address(host: str, port: int) -> str:
 def reachable(host: str) -> str:
     """The address at which this machine reaches a program that listens on ``host``."""
     return {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(host, host)
+
+
+def check_host(host: str) -> None:
+    """Raises BadInput if no server can listen on ``host``. Then all its ports would seem to be in use."""
+    try:
+        with _socket(host) as probe:
+            probe.bind((host, 0))
+    except (OSError, TypeError, ValueError):  # the others are for text that is no host name
+        raise BadInput(
+            f"cannot listen on {host!r}: it is not an address of this machine",
+            "give one address with --host, such as 127.0.0.1, or 0.0.0.0 for all",
+        ) from None
 
 
 def is_free(host: str, port: int) -> bool:
@@ -84,7 +96,7 @@ def pick_free(host: str, count: int, taken: Collection[int] = ()) -> list[int]:
         found = (port for port in candidates if port not in taken and port not in chosen and usable(host, port))
         chosen.update(dict.fromkeys(islice(found, count - len(chosen))))
     if len(chosen) < count:
-        raise Busy(f"no {count} free ports found on {host}", "name a free range with --port")
+        raise Busy(f"too few ports are free on {host}", "name a free range with --port")
     return list(chosen)
 
 

@@ -1,4 +1,4 @@
-"""The times of the newest forks on public networks, to find the fork of a block."""
+"""Public networks: their chain ids, and the times of their newest forks, to find the fork of a block."""
 
 from __future__ import annotations
 
@@ -8,10 +8,11 @@ from typing import Final
 from evmesh.network.manifest import DEFAULT_HARDFORK
 from evmesh.node.types.blocks import Header
 
+CHAIN_IDS: Final = {"mainnet": 1, "sepolia": 11155111, "hoodi": 560048}
 FORK_TIMES: Final[Mapping[int, Mapping[str, int]]] = {
-    1: {"osaka": 1764798551, "bpo1": 1765290071, "bpo2": 1767747671},
-    11155111: {"osaka": 1760427360, "bpo1": 1761017184, "bpo2": 1761607008},
-    560048: {"osaka": 1761677592, "bpo1": 1762365720, "bpo2": 1762955544},
+    CHAIN_IDS["mainnet"]: {"osaka": 1764798551, "bpo1": 1765290071, "bpo2": 1767747671},
+    CHAIN_IDS["sepolia"]: {"osaka": 1760427360, "bpo1": 1761017184, "bpo2": 1761607008},
+    CHAIN_IDS["hoodi"]: {"osaka": 1761677592, "bpo1": 1762365720, "bpo2": 1762955544},
 }
 """By chain id, oldest first, in Unix seconds."""
 

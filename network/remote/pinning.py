@@ -100,8 +100,9 @@ async def read_nonces(
 async def find_block(
     source: Source, number: int | None, fork_cache: Path | bool, ask_again: bool = False
 ) -> tuple[Source, Header]:
-    """The block with this number, or the latest one, and the source of its state. Raises BadInput.
+    """The block with this number, and the source of its state. Raises BadInput.
 
+    ``number``: None for the latest block; a negative one counts back from there.
     ``fork_cache``: the folder of blocks and states that are known already, or whether to use the usual one.
     ``ask_again``: also ask for a known block, because a development chain may have started again.
     """
@@ -128,10 +129,14 @@ async def _choose(source: Source, number: int | None) -> tuple[Source, Header]:
     for url in source.urls:
         endpoint = Endpoint(url, source)
         try:
-            tag = "latest" if number is None else hex(number)
+            height = number
+            if number is not None and number < 0:
+                (latest,) = await endpoint.ask([("eth_blockNumber", [])])
+                height = max(0, int(latest, 16) + number)
+            tag = "latest" if height is None else hex(height)
             chain_id, block = await endpoint.ask([("eth_chainId", []), ("eth_getBlockByNumber", [tag, False])])
-            if block is None and number is not None:
-                raise WrongAnswer(f"eth_getBlockByNumber: it has no block {number}")
+            if block is None and height is not None:
+                raise WrongAnswer(f"eth_getBlockByNumber: it has no block {height}")
             header = header_of(block)
             return _pinned_at(source, int(chain_id, 16), header, await _proves(endpoint, header)), header
         except RemoteFailed as failed:
@@ -218,8 +223,8 @@ class _KnownBlocks:
         )
         self._source = source
         self._is_own = own_cache is not None
-        self._is_fixed = number is not None
-        """Whether the user has given a number. The latest block changes all the time."""
+        self._is_fixed = number is not None and number >= 0
+        """Whether the user has given the block's own number. The latest block changes all the time."""
 
     def read(self) -> tuple[Source, Header] | None:
         """The block, if it is known."""

@@ -42,9 +42,10 @@ class StateReader:
             if recorded is not None:
                 settings = self._unpack(recorded)
             manifest = Manifest().with_values(settings, "another chain's state").checked()
-            if manifest.fork_block_number is None:
+            if manifest.fork_block_number is None or manifest.fork_block_number < 0:
                 raise BadInput(
-                    "a simulation must always start from the same block of the other chain", "add --fork-block-number"
+                    "a simulation must always start from the same block of the other chain",
+                    "give its number with --fork-block-number",
                 )
             remote = Path(self._folder.name, "remote")
             accounts = derive_accounts(seed_of(manifest.mnemonic), manifest.accounts)

@@ -17,6 +17,7 @@ from dataclasses import KW_ONLY, field, replace
 from typing import Any, Final
 
 from evmesh.node.crypto.hashes import EMPTY_LIST_KECCAK, EMPTY_TRIE_ROOT, keccak256
+from evmesh.node.evm.spec import Spec
 from evmesh.node.execution.fees import INITIAL_BASE_FEE
 from evmesh.node.execution.header import EXTRA_DATA_MAX, GAS_LIMIT_MAX
 from evmesh.node.forks.schedule import ForkSchedule
@@ -76,6 +77,8 @@ class ConsensusRules:
     """The size of the largest contract in bytes; 0: the fork's limit."""
     leader: Address | None = None
     """The first validator in the file. It proposes the blocks that come on demand."""
+    tx_gas_cap: bool = True
+    """False: only the block limits the gas of a transaction, as in anvil (no EIP-7825)."""
 
     def adjusted(self, schedule: ForkSchedule) -> ForkSchedule:
         """The fork schedule with the differences that this network wants."""
@@ -84,6 +87,8 @@ class ConsensusRules:
         if self.code_size_limit:
             size = self.code_size_limit
             schedule = schedule.with_rules(lambda spec: spec.evolve(code_size_max=size, initcode_size_max=2 * size))
+        if not self.tx_gas_cap:
+            schedule = schedule.with_rules(_without_gas_cap)
         return schedule
 
     @property
@@ -95,6 +100,11 @@ class ConsensusRules:
     def on_demand(self) -> bool:
         """Whether the nodes agree on decisions, from which the chain that clients see follows (chain/ledger.py)."""
         return bool(self.mining)
+
+
+def _without_gas_cap(spec: Spec) -> Spec:
+    """Rules with state gas stay as they are: there the cap divides a transaction's gas into two parts (EIP-8037)."""
+    return spec.evolve(transaction_gas_limit_max=None) if spec.execution_gas_max is None else spec
 
 
 @frozen
@@ -223,6 +233,8 @@ class Genesis:
             shared["mining"] = rules.mining
         if rules.code_size_limit:
             shared["codeSizeLimit"] = rules.code_size_limit
+        if not rules.tx_gas_cap:
+            shared["txGasCap"] = False
         return keccak256(json.dumps(shared, sort_keys=True).encode())
 
 
@@ -296,7 +308,7 @@ def _consensus(value: object) -> ConsensusRules:
     if not isinstance(engine, str) or engine not in ENGINES:
         raise GenesisError(f"config.evmesh.engine: {engine!r} is not one of {', '.join(ENGINES)}")
     pace = {"slotMs", "slotsPerEpoch"} if ENGINES[engine].in_slots else {"blockTimeMs", "mining"}
-    known = {"engine", "validators", "dev", "codeSizeLimit"} | pace
+    known = {"engine", "validators", "dev", "codeSizeLimit", "txGasCap"} | pace
     for key in rules:
         if key not in known:
             names = ", ".join(sorted(known))
@@ -324,9 +336,10 @@ def _consensus(value: object) -> ConsensusRules:
         if any(validator.address == address for validator in validators):
             raise GenesisError(f"{where}.address: 0x{address.hex()} is there twice")
         validators.append(GenesisValidator(address, weight))
-    dev = rules.get("dev", False)
-    if not isinstance(dev, bool):
-        raise GenesisError("config.evmesh.dev: expected true or false")
+    dev, tx_gas_cap = rules.get("dev", False), rules.get("txGasCap", True)
+    for key, flag in (("dev", dev), ("txGasCap", tx_gas_cap)):
+        if not isinstance(flag, bool):
+            raise GenesisError(f"config.evmesh.{key}: expected true or false")
     mining = rules.get("mining", "")
     if mining and (mining not in MINING or not dev):
         raise GenesisError(f"config.evmesh.mining: {mining!r:.40}; it is one of {', '.join(MINING)}, and needs dev")
@@ -341,6 +354,7 @@ def _consensus(value: object) -> ConsensusRules:
         mining,
         numbers["codeSizeLimit"],
         validators[0].address if mining and validators else None,
+        tx_gas_cap,
     )
 
 

@@ -100,6 +100,8 @@ def _gas_to_fail_with(api: Api, error: RpcError) -> int:
         raise error
     chain = api.backend.chain
     gas_limit = chain.ground(chain.head).fields.gas_limit or chain.head.gas_limit
+    # a block may have more gas than any account can pay for
+    gas_limit = min(gas_limit, api.backend.limits.gas_cap)
     return min(gas_limit, chain.spec_for(chain.head).transaction_gas_limit_max or gas_limit)
 
 

@@ -107,3 +107,48 @@ def test_the_first_block_has_the_base_fee_that_was_asked_for(shell):
         assert client.block("pending")["hash"], "up --dev has null there, as geth"
         client.call("evm_mine")
         assert client.block("latest")["baseFeePerGas"] == "0x7"
+
+
+def test_the_names_and_values_that_scripts_give_to_anvil(shell):
+    words = "-j 2 --chain sepolia --order FIFO --hardfork latest --timestamp 0 --code-size-limit 9999999999"
+    with anvil(shell, *words.split(), "--block-gas-limit", 2**64 - 1) as client:
+        first = client.block("latest")
+        assert (first["timestamp"], int(first["gasLimit"], 16)) == ("0x0", 2**63 - 1)
+        assert int(client.call("eth_chainId"), 16) == 11155111
+
+
+def test_only_the_block_limits_the_gas_of_transactions_and_calls(shell):
+    with anvil(shell, "--disable-block-gas-limit") as client:
+        call = {"from": client.call("eth_accounts")[0], "to": OTHER}
+        assert client.receipt(client.call("eth_sendTransaction", {**call, "gas": hex(10**12)}))["status"] == "0x1"
+        client.call("anvil_setCode", OTHER, "0x5f6280000052")  # MSTORE at 8 MiB
+        assert int(client.call("eth_estimateGas", call), 16) > 130_000_000
+        assert client.receipt(client.call("eth_sendTransaction", call))["status"] == "0x1"
+        client.call("anvil_setCode", OTHER, "0xfe")
+        assert int(client.receipt(client.call("eth_sendTransaction", call))["gasUsed"], 16) == 10**9
+    with anvil(shell, "--enable-tx-gas-limit") as client, pytest.raises(RpcError, match="cap: 16777216"):
+        client.call("eth_sendTransaction", {**call, "gas": hex(30_000_000)})
+
+
+def test_a_folder_stands_for_its_state_file(shell, tmp_path):
+    for expected in (0, 1):
+        with anvil(shell, "--state", tmp_path) as client:
+            assert client.block_number() == expected
+            client.call("evm_mine")
+    assert (tmp_path / "state.json").exists()
+
+
+@pytest.mark.timeout(300)
+def test_the_ways_to_name_a_block_of_another_chain(shell):
+    with anvil(shell) as origin:
+        origin.call("anvil_mine", 9)
+        for words, number in (
+            ((f"{origin.url}@latest", "-f", origin.url), 9),
+            ((origin.url.removeprefix("http://") + "@0",), 0),
+            ((origin.url, "--fork-block-number", -2), 7),
+        ):
+            with anvil(shell, "--fork-url", *words) as client:
+                assert client.call("anvil_metadata")["forkedNetwork"]["forkBlockNumber"] == number
+        origin.call("evm_mine")
+        with anvil(shell, "--fork-url", origin.url, "--fork-block-number", -2) as client:
+            assert client.call("anvil_metadata")["forkedNetwork"]["forkBlockNumber"] == 8

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from evmesh.network.hardfork import Hardfork
 from evmesh.node.chain.genesis import GenesisError, genesis_from_json, parse_genesis
 from tests.builders import genesis_json, make_genesis
 
@@ -67,10 +68,19 @@ def test_a_network_can_allow_larger_contracts() -> None:
     assert larger.rules_hash() != usual.rules_hash()
 
 
+def test_a_network_can_do_without_the_gas_cap_of_transactions() -> None:
+    config = {**genesis_json()["config"], **Hardfork("amsterdam", 100).config(0)}
+    usual, without = (make_genesis(config={**config, "evmesh": {"txGasCap": cap}}) for cap in (True, False))
+    assert [usual.schedule.spec_at(1, time).transaction_gas_limit_max for time in (2, 100)] == [2**24, 2**32 - 1]
+    assert [without.schedule.spec_at(1, time).transaction_gas_limit_max for time in (2, 100)] == [None, 2**32 - 1]
+    assert without.rules_hash() != usual.rules_hash()
+
+
 @pytest.mark.parametrize(
     ("changes", "words"),
     [
         ({"config": 3}, "config: expected an object"),
+        ({"config": {"evmesh": {"txGasCap": 0}}}, "txGasCap: expected true or false"),
         ({"gasLimit": "x"}, "gasLimit"),
         ({"gasLimit": "0x" + "f" * 17}, "outside"),
         ({"gasLimit": -1}, "outside"),
