@@ -33,6 +33,7 @@ from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Address
 from evmesh.node.runtime.clock import Clock
 from evmesh.node.state.journal import JournaledState
+from evmesh.node.state.pinned import NotHere
 from evmesh.node.state.view import StateView
 from evmesh.node.types.blocks import Header
 
@@ -197,7 +198,11 @@ class BriefCalls:
             self._tables = _open_tables(setup, setup.context.vm)
             if self._tables is None:
                 return None
-        return short_call(request, setup, self._tables, self.gas_max)
+        try:
+            return short_call(request, setup, self._tables, self.gas_max)
+        except NotHere:
+            self._free_tables()  # interrupted tables would raise the same again, also when the fact is here
+            raise
 
     def estimate(self, request: CallRequest, setup: CallSetup, vm: VirtualMachine) -> int | None:
         """As ``estimate_gas``, in compiled code. None if this machine cannot.

@@ -217,3 +217,15 @@ def is_pruned(node, account, block):
     except RpcError as error:
         return "historical state" in str(error)
     return False
+
+
+@pytest.mark.timeout(300)
+def test_calls_read_new_slots_while_no_block_comes(start_network):
+    contract = "0x" + "77" * 20
+    there = start_network(nodes=1, dev=True)[0]
+    there.rpc("anvil_setCode", contract, "0x5f35545f5260205ff3")  # returns the slot that the data names
+    there.rpc("anvil_setStorageAt", contract, 3, f"0x{7:064x}")
+    there.rpc("evm_mine")
+    node = start_network(nodes=1, dev=True, mining=False, fork_url=there.url, fork_cache=False)[0]
+    values = [int(node.rpc("eth_call", {"to": contract, "data": f"0x{slot:064x}"}), 16) for slot in range(20)]
+    assert values == [7 * (slot == 3) for slot in range(20)]

@@ -14,6 +14,9 @@ from evmesh.node.primitives.scalars import Address
 from evmesh.node.rpc import brief_calls
 from evmesh.node.rpc.brief_calls import CREDIT_MS_MAX, LONG_KEPT, BriefCalls, BriefMachine
 from evmesh.node.rpc.call_parameters import call_request
+from evmesh.node.rpc.eth_calls import eth_call
+from evmesh.node.state.pinned import NotHere
+from evmesh.node.state.view import TrieView
 from tests.unit.evm.conftest import native_machine as native_machine
 
 CODES = {
@@ -143,6 +146,21 @@ async def test_calls_leave_nothing_for_the_next_one(brief: Any) -> None:
         gas = await brief.ask("eth_call", {"to": "0x" + "b6" * 20, "gas": hex(1_000_000)})
         assert gas == await brief.ask("eth_call", {"to": "0x" + "b6" * 20, "gas": hex(1_000_000)})
     assert int(await brief.ask("eth_call", {"to": "0x" + "b7" * 20}), 16) == 0
+
+
+async def test_a_call_that_has_missed_state_of_another_chain_can_begin_again(
+    brief: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def missing(view: TrieView, address: Address, slot: int) -> int:
+        raise NotHere(address)
+
+    request = call_request({"to": "0x" + "b7" * 20})
+    with monkeypatch.context() as patched:
+        patched.setattr(TrieView, "slot", missing)
+        with pytest.raises(NotHere):
+            eth_call(brief.api, request)
+    brief.api.brief._credit_ms = float(CREDIT_MS_MAX)
+    assert eth_call(brief.api, request) == "0x" + "00" * 32
 
 
 async def test_known_contracts(brief: Any, rpc: Any) -> None:
