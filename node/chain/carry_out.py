@@ -107,7 +107,7 @@ def _write(chain: Chain, position: Position, content: Content) -> Outcome:
     journal = JournaledState(view)
     for ordered in content.orders:
         if isinstance(ordered.order, Write):
-            apply_operations(ordered.order.operations, journal)
+            apply_operations(ordered.order.operations, journal, ordered.order.keeps_storage)
     diff = journal.diff()
     committed = commit(view.root, diff, chain.nodes_at(chain.head))
     batch = Batch()

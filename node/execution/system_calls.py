@@ -71,8 +71,11 @@ def start_of_block(header: Header, spec: Spec, call: SystemCall) -> None:
         call(wanted.address, data)
 
 
-def apply_operations(operations: Sequence[Operation], journal: JournaledState) -> None:
-    """Apply state changes that consensus prescribes. Removes accounts that are then empty (EIP-161)."""
+def apply_operations(operations: Sequence[Operation], journal: JournaledState, keeps_storage: bool = False) -> None:
+    """Apply state changes that consensus prescribes. Removes accounts that are then empty (EIP-161).
+
+    ``keeps_storage``: except those with storage, because users may write the slots of a contract before its code.
+    """
     if not operations:
         return
     journal.begin_transaction()
@@ -90,6 +93,11 @@ def apply_operations(operations: Sequence[Operation], journal: JournaledState) -
                 journal.set_code(address, code)
             case RestoreState():
                 pass  # block_run.py sets the block's state root instead
+    if keeps_storage:
+        journal.begin_transaction()  # forgets which accounts are touched
+        for operation in operations:
+            if not isinstance(operation, RestoreState) and journal.can_create_at(operation.address):
+                journal.touch(operation.address)
     journal.end_transaction()
 
 

@@ -253,6 +253,11 @@ def check_funds(sender: Address, balance: int, cost: int) -> None:
 
 
 def check_sender_code(sender: Address, code: bytes, spec: Spec) -> None:
-    """Reject senders with code (EIP-3607), except delegations (EIP-7702). Raises InvalidTransaction."""
+    """Reject senders with code (EIP-3607), except delegations (EIP-7702). Raises InvalidTransaction.
+
+    On development chains every account may send, as in anvil and hardhat.
+    """
+    if UNSIGNED in spec.transaction_types:
+        return
     if code and not (spec.evm.delegations and delegation_target(code) is not None):
         raise InvalidTransaction(TransactionReason.SENDER_NOT_EOA, sender=sender, code_size=len(code))

@@ -79,7 +79,7 @@ class LedgerDesk(DevTransactions):
         if self._chain.pinned is not None:
             self._read_first(operations)
         self.console_is_used |= any(isinstance(write, SetCode) and NAME in write.code for write in operations)
-        await self.order(Write(operations))
+        await self.order(Write(operations, keeps_storage=True))
         return self._chain.head.hash
 
     def _read_first(self, operations: tuple[Operation, ...]) -> None:

@@ -109,10 +109,10 @@ def set_min_gas_price(api: Api, wei: Amount) -> None:
 
 @dev_method("anvil_setBlockGasLimit", "evm_setBlockGasLimit")
 async def set_gas_limit(api: Api, gas: Amount) -> bool:
-    """Set the gas limit of all further blocks."""
-    if not 5_000 <= gas < 2**63:
-        raise invalid_params("invalid argument 0: a gas limit is 5000 to 2^63 - 1")
-    await api.dev.change(gas_limit=gas)
+    """Set the gas limit of all further blocks. One above 2^63 - 1 is lowered to that."""
+    if gas < 5_000:
+        raise invalid_params("invalid argument 0: a gas limit is at least 5000")
+    await api.dev.change(gas_limit=min(gas, 2**63 - 1))
     return True
 
 

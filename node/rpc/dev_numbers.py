@@ -1,28 +1,95 @@
-"""Numbers in the forms that anvil takes: with leading zeros, in decimal, or as JSON integers.
+"""Numbers in the forms that anvil takes: with leading zeros, in decimal, or as JSON integers. Also data without 0x.
 
 Development networks take them in all methods. Other networks refuse them, as geth does.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Final
 
 from evmesh.node.execution.calls import CallRequest
 from evmesh.node.primitives.hexadecimal import to_quantity
-from evmesh.node.rpc.call_parameters import CALL_FIELDS, call_request, read_call
+from evmesh.node.rpc.call_parameters import (
+    ACCOUNTS_MAX,
+    CALL_FIELDS,
+    block_overrides,
+    call_request,
+    read_call,
+    state_overrides,
+)
 from evmesh.node.rpc.dev_state import slot
+from evmesh.node.rpc.log_criteria import log_criteria
 from evmesh.node.rpc.methods import Method, Parameter
-from evmesh.node.rpc.parameters import Parser, amount, quantity, quantity64, storage_key
+from evmesh.node.rpc.parameters import (
+    BlockId,
+    Parser,
+    amount,
+    block_id,
+    block_number,
+    data,
+    named,
+    quantity,
+    quantity64,
+    storage_key,
+)
+from evmesh.node.rpc.trace_parameters import CallTraceConfig, call_trace_config
+
+_BLOCK_FIELDS: Final = (
+    "number", "blockNumber", "difficulty", "time", "timestamp", "gasLimit", "baseFeePerGas", "baseFee", "blobBaseFee",
+)  # fmt: skip
+_HASH_CHARACTERS: Final = 66
 
 
-def any_quantity64(value: object) -> int:
-    """As ``quantity64``."""
-    return quantity64(to_quantity(amount(value)))
+def _as_hex(value: object) -> object:
+    """A number as geth takes it. Anything else stays as it is, for the parser to read or refuse."""
+    is_number = type(value) is int or (isinstance(value, str) and value[:1].isdecimal())
+    return to_quantity(amount(value)) if is_number else value
 
 
-_PARSERS: Final[Mapping[Parser, Parser]] = {quantity: amount, quantity64: any_quantity64, storage_key: slot}
+def _with(value: object, change: Callable[[object], object], *names: str) -> object:
+    """An object with these fields changed. Anything else stays as it is."""
+    if not isinstance(value, dict):
+        return value
+    return value | {name: named(change, value[name], name) for name in names if name in value}
+
+
+def _of_accounts(value: object) -> object:
+    if not isinstance(value, dict) or len(value) > ACCOUNTS_MAX:
+        return value
+    return {address: _with(account, _as_hex, "balance", "nonce") for address, account in value.items()}
+
+
+def _of_block(value: object) -> object:
+    return _with(value, _as_hex, *_BLOCK_FIELDS)
+
+
+def _any_block_id(value: object) -> BlockId:
+    is_hash = isinstance(value, str) and len(value) == _HASH_CHARACTERS
+    return block_id(value if is_hash else _with(_as_hex(value), _as_hex, "blockNumber"))
+
+
+def _any_data(value: object) -> bytes:
+    return data(f"0x{value}" if isinstance(value, str) and value[:2] not in ("0x", "0X") else value)
+
+
+def _any_call_trace_config(value: object) -> CallTraceConfig:
+    return call_trace_config(_with(_with(value, _of_accounts, "stateOverrides"), _of_block, "blockOverrides"))
+
+
+_PARSERS: Final[Mapping[Parser, Parser]] = {
+    quantity: amount,
+    quantity64: lambda value: quantity64(to_quantity(amount(value))),
+    storage_key: slot,
+    data: _any_data,
+    block_number: lambda value: block_number(_as_hex(value)),
+    block_id: _any_block_id,
+    log_criteria: lambda value: log_criteria(_with(value, _as_hex, "fromBlock", "toBlock")),
+    state_overrides: lambda value: state_overrides(_of_accounts(value)),
+    block_overrides: lambda value: block_overrides(_of_block(value)),
+    call_trace_config: _any_call_trace_config,
+}
 _CALL_FIELDS: Final = {name: (field, _PARSERS.get(parser, parser)) for name, (field, parser) in CALL_FIELDS.items()}
 
 

@@ -53,6 +53,8 @@ def slot(value: object) -> StorageKey:
 
 
 ANY_TIME: Final = Moment()
+SECONDS_MAX: Final = 10**12
+"""anvil reads a larger time as milliseconds, which ganache's users send."""
 
 
 @cheat("setBalance", "tenderly_setBalance")
@@ -171,7 +173,9 @@ async def set_next_timestamp(api: Api, timestamp: Amount) -> None:
 
 @dev_method("evm_setTime", "anvil_setTime")
 async def set_time(api: Api, timestamp: Amount) -> int:
-    """Set the chain's clock to this Unix time. Returns by how many seconds that moved it forward."""
+    """Set the chain's clock to this Unix time, in seconds or milliseconds. Returns how many seconds it has gained."""
+    if timestamp > SECONDS_MAX:
+        timestamp //= 1000
     before = api.dev.time()
     await api.dev.set_time(timestamp)
     return max(0, timestamp - before)

@@ -63,6 +63,13 @@ class _WithWords(Method):
         return [params or [], *read]
 
 
+def _with_block(words: list[Any], at: int, block: BlockId) -> list[Any]:
+    """The parameters with a block's number in the form that every node takes. Development networks take others, too."""
+    if not isinstance(block, int) or words[at] == {"blockNumber": hex(block)}:
+        return words
+    return [*words[:at], hex(block), *words[at + 1 :]]
+
+
 class OlderBlocks:
     """Wraps the methods of a chain on top of another chain's state."""
 
@@ -97,15 +104,15 @@ class OlderBlocks:
 
         def by_number(api: Api, words: list[Any], *arguments: Any) -> Any:
             at = BLOCK_AT[name]
-            if len(words) > at and self._is_older(words[at]):
-                return self._pinned.answer(name, words)
+            if self._is_older(arguments[at]):
+                return self._pinned.answer(name, _with_block(words, at, arguments[at]))
             return method.function(api, *arguments)
 
         async def proof(
             api: Api, words: list[Any], address: Address, keys: tuple[StorageKey, ...], block: BlockId = Tag.LATEST
         ) -> Any:
-            if len(words) > 2 and self._is_older(words[2]):
-                return await self._fetched(name, words)
+            if self._is_older(block):
+                return await self._fetched(name, _with_block(words, 2, block))
             ours = await get_proof(api, address, keys, block)
             _, view = api.blocks.committed(block)
             if Trie(view.root, api.backend.chain.nodes_at(api.backend.chain.head)).get(account_key(address)) is None:
@@ -125,21 +132,18 @@ class OlderBlocks:
                 return self._pinned.answer(name, words)
             if not isinstance(first, int) or first > self._number:
                 return method.function(api, criteria)
+            asked = words[0] if criteria.first is Tag.EARLIEST else {**words[0], "fromBlock": hex(first)}
             if isinstance(criteria.last, int) and criteria.last <= self._number:
-                return self._pinned.answer(name, words)
-            older = self._pinned.answer(name, [{**words[0], "toBlock": hex(self._number)}])
+                return self._pinned.answer(name, [{**asked, "toBlock": hex(criteria.last)}])
+            older = self._pinned.answer(name, [{**asked, "toBlock": hex(self._number)}])
             return self._joined(older, method.function(api, replace(criteria, first=self._number + 1)))
 
         if name == "eth_getProof":
             return proof
         return logs if name == "eth_getLogs" else by_hash if name in BY_HASH else by_number
 
-    def _is_older(self, word: object) -> bool:
-        if isinstance(word, dict):
-            word = word.get("blockNumber")
-        if word == Tag.EARLIEST.value:
-            return True
-        return isinstance(word, str) and word.startswith("0x") and len(word) < 20 and int(word, 16) <= self._number
+    def _is_older(self, block: BlockId) -> bool:
+        return block is Tag.EARLIEST or (isinstance(block, int) and block <= self._number)
 
     async def _or_older(self, value: Any, waits: bool, name: str, words: list[Any]) -> Any:
         """Our own answer; else the other chain's, where it can be had."""

@@ -97,6 +97,8 @@ Count: TypeAlias = Annotated[int, count]
 def amount(value: object) -> int:
     """A number of at most 256 bits as tools for development write it: hex, decimal text or a JSON integer."""
     number = value if isinstance(value, int) and not isinstance(value, bool) else None
+    if value == "0x":  # zero after its leading zeros are stripped
+        return 0
     if isinstance(value, str) and 0 < len(value) <= 80 and value.isascii():
         try:
             number = int(value, 16 if value[:2] in ("0x", "0X") else 10)

@@ -26,7 +26,7 @@ from evmesh.node.txpool.rejection import PoolCode, PoolRejected, rejected_by_rul
 from evmesh.node.txpool.replacement import EvictionKey, EvictionOrder, eviction_key, may_replace
 from evmesh.node.types.blobs import Sidecar
 from evmesh.node.types.invalid import InvalidTransaction
-from evmesh.node.types.transactions import BLOB, SET_CODE, UNSIGNED, Transaction
+from evmesh.node.types.transactions import BLOB, SET_CODE, Transaction
 
 
 @frozen
@@ -271,8 +271,7 @@ class TxPool:
         if account.code_hash != EMPTY_KECCAK:
             code = self._view.code(account.code_hash)
             try:
-                if UNSIGNED not in self._spec.transaction_types:  # unsigned ones may have any sender
-                    check_sender_code(address, code, self._spec)
+                check_sender_code(address, code, self._spec)
             except InvalidTransaction as refusal:
                 raise rejected_by_rules(refusal) from refusal
             delegated = delegation_target(code) is not None

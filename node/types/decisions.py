@@ -127,6 +127,8 @@ class Write:
     """Change the state. Only orders of this kind can share a decision."""
 
     operations: tuple[Operation, ...]
+    keeps_storage: bool = False
+    """Keep an account that has nothing but storage. False in the stored decisions of earlier versions."""
 
 
 @frozen
@@ -260,8 +262,8 @@ class Ordered:
 
 def _order_item(ordered: Ordered) -> list[rlp.Encodable]:
     match ordered.order:
-        case Write(operations):
-            return [ordered.id, 1, encode_operations(operations)]
+        case Write(operations, keeps_storage):
+            return [ordered.id, 1, encode_operations(operations), *((1,) if keeps_storage else ())]
         case Change(values):
             named: list[rlp.Encodable] = [
                 [name.encode(), *(() if value is None else (value,))] for name, value in values
@@ -309,6 +311,8 @@ def _order(kind: int, rest: list[rlp.Item]) -> Order:
     match kind, len(rest):
         case 1, 1:
             return Write(decode_operations(rlp.as_bytes(rest[0], "operations")))
+        case 1, 2 if rest[1] == b"\x01":
+            return Write(decode_operations(rlp.as_bytes(rest[0], "operations")), keeps_storage=True)
         case 2, 1:
             return Change(tuple(_change(item) for item in rlp.as_list(rest[0], "changes")))
         case 3, 0:

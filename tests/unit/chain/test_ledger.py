@@ -14,6 +14,7 @@ from evmesh.node.chain.pinned_facts import PinnedFacts
 from evmesh.node.evm.interpreter import Interpreter
 from evmesh.node.execution.builder import PayloadAttributes
 from evmesh.node.execution.fees import base_fee
+from evmesh.node.primitives import rlp
 from evmesh.node.primitives.scalars import ETHER, Address
 from evmesh.node.state.pinned import PIN
 from evmesh.node.state.view import account_key
@@ -37,7 +38,7 @@ from evmesh.node.types.decisions import (
     decode_order,
     read_content,
 )
-from evmesh.node.types.operations import SetBalance
+from evmesh.node.types.operations import SetBalance, SetStorage, encode_operations
 from evmesh.node.types.transactions import Transaction
 from tests.builders import address, genesis_json, hash_of, inline_runtime, make_chain, transfer
 from tests.builders import test_log as quiet_log
@@ -94,6 +95,17 @@ async def test_a_write_takes_no_block_and_the_next_block_begins_with_it() -> Non
     await decide(nodes, transfer(0, 0, value=ETHER))
     assert nodes[1].chain.head.number == 1
     assert nodes[1].balance() == 7
+
+
+async def test_a_write_of_an_earlier_version_has_its_old_effect() -> None:
+    nodes = [Node(), Node()]
+    root, operations = nodes[0].ledger.position.root, (SetStorage(SOMEBODY, 1, 2),)
+    await order(nodes, decode_order(rlp.encode([bytes(16), 1, encode_operations(operations)])).order)
+    assert nodes[1].ledger.position.root == root
+    await order(nodes, Write((SetBalance(SOMEBODY, 0),), keeps_storage=True))
+    assert nodes[1].ledger.position.root == root, "an account without anything is removed"
+    await order(nodes, Write(operations, keeps_storage=True))
+    assert nodes[1].chain.view_at(nodes[1].chain.head).slot(SOMEBODY, 1) == 2
 
 
 async def test_the_price_of_the_next_block_follows_blocks_settings_and_returns() -> None:

@@ -20,6 +20,48 @@ async def test_numbers_of_a_transaction_in_all_forms(dev: Any, rpc: Any, value: 
     assert await dev.ask("eth_getStorageAt", OTHER, 0) == "0x" + "00" * 32
 
 
+@pytest.mark.parametrize("one", ["0x01", "1", 1])
+async def test_numbers_of_blocks_and_overrides_in_all_forms(dev: Any, rpc: Any, one: object) -> None:
+    await dev.ask("anvil_setCode", OTHER, EMITS)
+    await pay(dev, rpc, to=OTHER)
+    assert (await dev.ask("eth_getBlockByNumber", one, False))["number"] == "0x1"
+    assert len(await dev.ask("eth_getLogs", {"fromBlock": one, "toBlock": one})) == 1
+    assert await dev.ask("eth_getTransactionCount", "0x" + rpc.SENDER.hex(), {"blockNumber": one}) == "0x1"
+    state = {SOMEBODY: {"balance": one, "code": "0x4742015f5260205ff3"}}  # its balance plus the time
+    assert int(await dev.ask("eth_call", {"to": SOMEBODY}, one, state, {"time": one}), 16) == 2
+    config = {"stateOverrides": state, "blockOverrides": {"time": one}}
+    assert int((await dev.ask("debug_traceCall", {"to": SOMEBODY}, one, config))["returnValue"], 16) == 2
+
+
+async def test_data_without_a_prefix_and_zero_without_digits(dev: Any, rpc: Any) -> None:
+    await dev.ask("anvil_setCode", OTHER, "6001")
+    assert await dev.ask("eth_getCode", OTHER) == "0x6001"
+    sent = await dev.ask("eth_getTransactionByHash", await pay(dev, rpc, to=OTHER, value="0x", data="ff"))
+    assert (sent["value"], sent["input"]) == ("0x0", "0xff")
+
+
+async def test_a_time_in_milliseconds_and_a_gas_limit_of_64_bits(dev: Any) -> None:
+    await dev.ask("evm_setTime", 4_000_000_000_000)
+    await dev.ask("evm_setBlockGasLimit", 2**64 - 1)
+    await dev.ask("evm_mine")
+    block = await dev.ask("eth_getBlockByNumber", "latest")
+    assert (int(block["timestamp"], 16) // 1000, int(block["gasLimit"], 16)) == (4_000_000, 2**63 - 1)
+
+
+async def test_storage_stays_while_an_account_has_no_code(dev: Any) -> None:
+    word = f"0x{9:064x}"
+    await dev.ask("anvil_setStorageAt", OTHER, 3, word)
+    await dev.ask("evm_mine")
+    for code in ("0x00", "0x", "0x01"):
+        await dev.ask("anvil_setCode", OTHER, code)
+        assert await dev.ask("eth_getStorageAt", OTHER, 3) == word
+
+
+async def test_an_account_with_code_can_still_send(dev: Any, rpc: Any) -> None:
+    await dev.ask("anvil_setCode", "0x" + rpc.SENDER.hex(), "0x00")
+    assert (await dev.ask("eth_getTransactionReceipt", await pay(dev, rpc)))["status"] == "0x1"
+
+
 async def test_other_networks_take_them_only_as_geth_does(rpc: Any) -> None:
     strict = rpc.make_devnet()
     call = {"to": OTHER, "value": "0x05"}
