@@ -23,7 +23,6 @@ from evmesh.node.rpc.dev_state import slot
 from evmesh.node.rpc.log_criteria import log_criteria
 from evmesh.node.rpc.methods import Method, Parameter
 from evmesh.node.rpc.parameters import (
-    BlockId,
     Parser,
     amount,
     block_id,
@@ -39,13 +38,17 @@ from evmesh.node.rpc.trace_parameters import CallTraceConfig, call_trace_config
 _BLOCK_FIELDS: Final = (
     "number", "blockNumber", "difficulty", "time", "timestamp", "gasLimit", "baseFeePerGas", "baseFee", "blobBaseFee",
 )  # fmt: skip
-_HASH_CHARACTERS: Final = 66
 
 
 def _as_hex(value: object) -> object:
     """A number as geth takes it. Anything else stays as it is, for the parser to read or refuse."""
     is_number = type(value) is int or (isinstance(value, str) and value[:1].isdecimal())
     return to_quantity(amount(value)) if is_number else value
+
+
+def _as_block(value: object) -> object:
+    """The same for a block. Hex stays as it is: conformance checks expect an error for leading zeros here."""
+    return value if isinstance(value, str) and not value.isdecimal() else _as_hex(value)
 
 
 def _with(value: object, change: Callable[[object], object], *names: str) -> object:
@@ -65,11 +68,6 @@ def _of_block(value: object) -> object:
     return _with(value, _as_hex, *_BLOCK_FIELDS)
 
 
-def _any_block_id(value: object) -> BlockId:
-    is_hash = isinstance(value, str) and len(value) == _HASH_CHARACTERS
-    return block_id(value if is_hash else _with(_as_hex(value), _as_hex, "blockNumber"))
-
-
 def _any_data(value: object) -> bytes:
     return data(f"0x{value}" if isinstance(value, str) and value[:2] not in ("0x", "0X") else value)
 
@@ -83,9 +81,9 @@ _PARSERS: Final[Mapping[Parser, Parser]] = {
     quantity64: lambda value: quantity64(to_quantity(amount(value))),
     storage_key: slot,
     data: _any_data,
-    block_number: lambda value: block_number(_as_hex(value)),
-    block_id: _any_block_id,
-    log_criteria: lambda value: log_criteria(_with(value, _as_hex, "fromBlock", "toBlock")),
+    block_number: lambda value: block_number(_as_block(value)),
+    block_id: lambda value: block_id(_with(_as_block(value), _as_block, "blockNumber")),
+    log_criteria: lambda value: log_criteria(_with(value, _as_block, "fromBlock", "toBlock")),
     state_overrides: lambda value: state_overrides(_of_accounts(value)),
     block_overrides: lambda value: block_overrides(_of_block(value)),
     call_trace_config: _any_call_trace_config,

@@ -20,14 +20,15 @@ async def test_numbers_of_a_transaction_in_all_forms(dev: Any, rpc: Any, value: 
     assert await dev.ask("eth_getStorageAt", OTHER, 0) == "0x" + "00" * 32
 
 
-@pytest.mark.parametrize("one", ["0x01", "1", 1])
+@pytest.mark.parametrize("one", ["1", 1])
 async def test_numbers_of_blocks_and_overrides_in_all_forms(dev: Any, rpc: Any, one: object) -> None:
     await dev.ask("anvil_setCode", OTHER, EMITS)
     await pay(dev, rpc, to=OTHER)
     assert (await dev.ask("eth_getBlockByNumber", one, False))["number"] == "0x1"
+    assert "leading zero" in (await dev.error("eth_getBlockByNumber", "0x01"))["message"]
     assert len(await dev.ask("eth_getLogs", {"fromBlock": one, "toBlock": one})) == 1
     assert await dev.ask("eth_getTransactionCount", "0x" + rpc.SENDER.hex(), {"blockNumber": one}) == "0x1"
-    state = {SOMEBODY: {"balance": one, "code": "0x4742015f5260205ff3"}}  # its balance plus the time
+    state = {SOMEBODY: {"balance": "0x01", "code": "0x4742015f5260205ff3"}}  # its balance plus the time
     assert int(await dev.ask("eth_call", {"to": SOMEBODY}, one, state, {"time": one}), 16) == 2
     config = {"stateOverrides": state, "blockOverrides": {"time": one}}
     assert int((await dev.ask("debug_traceCall", {"to": SOMEBODY}, one, config))["returnValue"], 16) == 2
