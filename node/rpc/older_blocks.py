@@ -6,39 +6,42 @@ Only used on chains on top of another chain's state.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from inspect import iscoroutine
 from typing import Any, Final
 
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.pinned_facts import CannotFetch, PinnedFacts
 from evmesh.node.primitives.frozen import frozen
-from evmesh.node.primitives.scalars import Address
+from evmesh.node.primitives.hexadecimal import to_data
+from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.rpc.api import Api
 from evmesh.node.rpc.eth_state import get_proof
 from evmesh.node.rpc.log_criteria import LogCriteria
 from evmesh.node.rpc.methods import Json, Method
-from evmesh.node.rpc.parameters import BlockId, StorageKey, Tag
+from evmesh.node.rpc.parameters import BlockHash, BlockId, StorageKey, Tag
 from evmesh.node.state.pinned import NotHere
 from evmesh.node.state.view import account_key
 from evmesh.node.trie.trie import Trie
 
+_BLOCK_FIRST: Final = (
+    "eth_getBlockByNumber eth_getHeaderByNumber eth_getHeaderByHash eth_getBlockTransactionCountByNumber "
+    "eth_getUncleCountByBlockNumber eth_getUncleCountByBlockHash eth_getTransactionByBlockNumberAndIndex "
+    "eth_getRawTransactionByBlockNumberAndIndex eth_getRawTransactionByBlockHashAndIndex eth_getBlockReceipts "
+    "debug_getRawHeader debug_getRawBlock debug_getRawReceipts debug_traceBlockByNumber debug_traceBlockByHash "
+    "trace_block trace_replayBlockTransactions"
+)
+_BLOCK_SECOND: Final = (
+    "eth_getBalance eth_getTransactionCount eth_getCode eth_getAccount eth_getAccountInfo eth_getStorageValues "
+    "eth_call eth_estimateGas eth_createAccessList eth_simulateV1 eth_feeHistory debug_traceCall"
+)
 BLOCK_AT: Final[Mapping[str, int]] = {
-    "eth_getBlockByNumber": 0,
-    "eth_getBlockTransactionCountByNumber": 0,
-    "eth_getUncleCountByBlockNumber": 0,
-    "eth_getTransactionByBlockNumberAndIndex": 0,
-    "eth_getBlockReceipts": 0,
-    "eth_getBalance": 1,
-    "eth_getTransactionCount": 1,
-    "eth_getCode": 1,
-    "eth_getStorageAt": 2,
-    "eth_getProof": 2,
-    "eth_call": 1,
-    "eth_estimateGas": 1,
-    "eth_createAccessList": 1,
+    **dict.fromkeys(_BLOCK_FIRST.split(), 0),
+    **dict.fromkeys(_BLOCK_SECOND.split(), 1),
+    **dict.fromkeys(("eth_getStorageAt", "eth_getProof", "trace_call"), 2),
 }
 """The index of the parameter with the block."""
 HASH_SECONDS: Final = 1.0
@@ -51,6 +54,15 @@ BY_HASH: Final = (
     "eth_getTransactionReceipt",
     "eth_getTransactionByBlockHashAndIndex",
 )
+"""Methods that return null for an unknown hash."""
+OF_TRANSACTION: Final = (
+    "eth_getRawTransactionByHash",
+    "debug_getRawTransaction",
+    "debug_traceTransaction",
+    "trace_transaction",
+    "trace_replayTransaction",
+)
+"""Methods whose answer does not show whether the transaction comes after the pinned block."""
 
 
 @frozen
@@ -68,6 +80,10 @@ def _with_block(words: list[Any], at: int, block: BlockId) -> list[Any]:
     if not isinstance(block, int) or words[at] == {"blockNumber": hex(block)}:
         return words
     return [*words[:at], hex(block), *words[at + 1 :]]
+
+
+def _block_question(block_hash: Hash32) -> tuple[str, list[Any]]:
+    return "eth_getBlockByHash", [to_data(block_hash), False]
 
 
 class OlderBlocks:
@@ -93,57 +109,86 @@ class OlderBlocks:
 
     def over(self, methods: Mapping[str, Method]) -> dict[str, Method]:
         """The same methods; those that may be about older blocks ask the other chain for these."""
-        found = dict(methods)
-        for name in (*BLOCK_AT, *BY_HASH, "eth_getLogs"):
-            method = methods[name]
-            found[name] = _WithWords(name, self._wrapped(method), method.parameters)
-        return found
+        functions: dict[str, Callable[..., Any]] = {
+            **dict.fromkeys(BLOCK_AT, self._of_block),
+            **dict.fromkeys(BY_HASH, self._by_hash),
+            **dict.fromkeys(OF_TRANSACTION, self._of_transaction),
+            "eth_getProof": self._proof,
+            "eth_getLogs": self._logs,
+            "eth_getFilterLogs": self._filter_logs,
+        }
+        wrapped = {
+            name: _WithWords(name, partial(function, methods[name]), methods[name].parameters)
+            for name, function in functions.items()
+        }
+        return {**methods, **wrapped}
 
-    def _wrapped(self, method: Method) -> Any:
-        name = method.name
+    def _of_block(self, method: Method, api: Api, words: list[Any], *arguments: Any) -> Any:
+        at = BLOCK_AT[method.name]
+        block = arguments[at]
+        if block is Tag.EARLIEST or (isinstance(block, int) and block <= self._number):
+            return self._pinned.answer(method.name, _with_block(words, at, block))
+        own = partial(method.function, api, *arguments)
+        if isinstance(block, BlockHash) and self._chain.header_by_hash(block.hash) is None:
+            return self._theirs_if_known(_block_question(block.hash), method.name, words, own)
+        return own()
 
-        def by_number(api: Api, words: list[Any], *arguments: Any) -> Any:
-            at = BLOCK_AT[name]
-            if self._is_older(arguments[at]):
-                return self._pinned.answer(name, _with_block(words, at, arguments[at]))
-            return method.function(api, *arguments)
+    def _by_hash(self, method: Method, api: Api, words: list[Any], *arguments: Any) -> Any:
+        value = method.function(api, *arguments)
+        if not iscoroutine(value) and (value is not None or arguments[0] in api.backend.pool):
+            return value
+        return self._or_older(value, arguments[0] in api.backend.pool, method.name, words)
 
-        async def proof(
-            api: Api, words: list[Any], address: Address, keys: tuple[StorageKey, ...], block: BlockId = Tag.LATEST
-        ) -> Any:
-            if self._is_older(block):
-                return await self._fetched(name, _with_block(words, 2, block))
-            ours = await get_proof(api, address, keys, block)
-            _, view = api.blocks.committed(block)
-            if Trie(view.root, api.backend.chain.nodes_at(api.backend.chain.head)).get(account_key(address)) is None:
-                with suppress(CannotFetch):  # not all nodes can prove their state
-                    return await self._fetched(name, [*words[:2], hex(self._number)])
-            return ours
+    def _of_transaction(self, method: Method, api: Api, words: list[Any], wanted: Hash32, *others: Any) -> Any:
+        own = partial(method.function, api, wanted, *others)
+        if wanted in api.backend.pool or self._chain.transaction_location(wanted) is not None:
+            return own()
+        return self._theirs_if_known(("eth_getTransactionByHash", [to_data(wanted)]), method.name, words, own)
 
-        def by_hash(api: Api, words: list[Any], *arguments: Any) -> Any:
-            value = method.function(api, *arguments)
-            if not iscoroutine(value) and (value is not None or arguments[0] in api.backend.pool):
-                return value
-            return self._or_older(value, arguments[0] in api.backend.pool, name, words)
+    def _proof(self, method: Method, api: Api, words: list[Any], *arguments: Any) -> Any:
+        return self._of_block(replace(method, function=partial(self._newer_proof, words)), api, words, *arguments)
 
-        def logs(api: Api, words: list[Any], criteria: LogCriteria) -> Any:
-            first = 0 if criteria.first is Tag.EARLIEST else criteria.first
-            if criteria.block_hash is not None and api.backend.chain.header_by_hash(criteria.block_hash) is None:
-                return self._pinned.answer(name, words)
-            if not isinstance(first, int) or first > self._number:
-                return method.function(api, criteria)
-            asked = words[0] if criteria.first is Tag.EARLIEST else {**words[0], "fromBlock": hex(first)}
-            if isinstance(criteria.last, int) and criteria.last <= self._number:
-                return self._pinned.answer(name, [{**asked, "toBlock": hex(criteria.last)}])
-            older = self._pinned.answer(name, [{**asked, "toBlock": hex(self._number)}])
-            return self._joined(older, method.function(api, replace(criteria, first=self._number + 1)))
+    async def _newer_proof(
+        self, words: list[Any], api: Api, address: Address, keys: tuple[StorageKey, ...], block: BlockId
+    ) -> Any:
+        """For an account that is as in the pinned block, the other chain's proof if it gives one."""
+        ours = await get_proof(api, address, keys, block)
+        _, view = api.blocks.committed(block)
+        if Trie(view.root, self._chain.nodes_at(self._chain.head)).get(account_key(address)) is None:
+            with suppress(CannotFetch):  # not all nodes can prove their state
+                return await self._fetched("eth_getProof", [*words[:2], hex(self._number)])
+        return ours
 
-        if name == "eth_getProof":
-            return proof
-        return logs if name == "eth_getLogs" else by_hash if name in BY_HASH else by_number
+    def _logs(self, method: Method, api: Api, words: list[Any], criteria: LogCriteria) -> Any:
+        name, own = "eth_getLogs", partial(api.log_search.find, criteria)
+        if criteria.block_hash is not None and self._chain.header_by_hash(criteria.block_hash) is None:
+            return self._theirs_if_known(_block_question(criteria.block_hash), name, words, own)
+        first = 0 if criteria.first is Tag.EARLIEST else criteria.first
+        if not isinstance(first, int) or first > self._number:
+            return own()
+        asked = words[0] if criteria.first is Tag.EARLIEST else {**words[0], "fromBlock": hex(first)}
+        if isinstance(criteria.last, int) and criteria.last <= self._number:
+            return self._pinned.answer(name, [{**asked, "toBlock": hex(criteria.last)}])
+        older = self._pinned.answer(name, [{**asked, "toBlock": hex(self._number)}])
+        return self._joined(older, api.log_search.find(replace(criteria, first=self._number + 1)))
 
-    def _is_older(self, block: BlockId) -> bool:
-        return block is Tag.EARLIEST or (isinstance(block, int) and block <= self._number)
+    def _filter_logs(self, method: Method, api: Api, words: list[Any], filter_id: str) -> Any:
+        criteria = api.filters.criteria(filter_id)
+        written: Json = {
+            "address": [to_data(address) for address in criteria.wanted.addresses],
+            "topics": [[to_data(topic) for topic in topics] or None for topics in criteria.wanted.topics],
+            **({"fromBlock": "0x0"} if criteria.block_hash is None else {"blockHash": to_data(criteria.block_hash)}),
+        }
+        return self._logs(method, api, [written], criteria)
+
+    async def _theirs_if_known(
+        self, question: tuple[str, list[Any]], name: str, words: list[Any], own: Callable[[], Any]
+    ) -> Any:
+        """The other chain's answer if it has the block or transaction of ``question`` up to the pinned block."""
+        if await self._or_older(None, False, *question) is not None:
+            return await self._fetched(name, words)
+        value = own()
+        return await value if iscoroutine(value) else value
 
     async def _or_older(self, value: Any, waits: bool, name: str, words: list[Any]) -> Any:
         """Our own answer; else the other chain's, where it can be had."""

@@ -3,7 +3,7 @@
 import random
 import re
 import time
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 
 import pytest
 
@@ -229,3 +229,56 @@ def test_calls_read_new_slots_while_no_block_comes(start_network):
     node = start_network(nodes=1, dev=True, mining=False, fork_url=there.url, fork_cache=False)[0]
     values = [int(node.rpc("eth_call", {"to": contract, "data": f"0x{slot:064x}"}), 16) for slot in range(20)]
     assert values == [7 * (slot == 3) for slot in range(20)]
+
+
+@pytest.mark.timeout(300)
+def test_the_other_chain_answers_about_its_blocks_up_to_the_pinned_one(start_network, origin):
+    there, token = origin[0], "0x" + origin.token.address.hex()
+    old = origin.wait_included(origin.token.send("transfer", origin.accounts[2].address, 5))
+    node = start_network(nodes=1, dev=True, fork_url=there.url, fork_cache=False)[0]
+    later = origin.wait_included(origin.token.send("transfer", origin.accounts[2].address, 6))
+
+    def questions(receipt):
+        number, block, transaction = (receipt[key] for key in ("blockNumber", "blockHash", "transactionHash"))
+        call, calls = {"to": token, "data": "0x18160ddd"}, {"tracer": "callTracer"}
+        by_hash = [
+            ("eth_call", call, {"blockHash": block}),
+            ("eth_getBalance", receipt["from"], block),
+            ("eth_getBlockReceipts", block),
+            ("eth_getHeaderByHash", block),
+            ("eth_getLogs", {"blockHash": block}),
+            ("debug_traceBlockByHash", block, calls),
+            ("debug_traceTransaction", transaction, calls),
+            ("trace_transaction", transaction),
+            ("eth_getRawTransactionByHash", transaction),
+        ]
+        by_number = [
+            ("debug_traceCall", call, number, calls),
+            ("debug_getRawBlock", number),
+            ("trace_block", number),
+            ("eth_feeHistory", "0x2", number, [50]),
+            ("eth_getAccount", token, number),
+        ]
+        return by_hash, by_number
+
+    by_hash, by_number = questions(old)
+    for question in (*by_hash, *by_number):
+        wanted = there.rpc(*question)
+        assert wanted
+        assert answer_within(node, question, 30) == wanted, question
+    criteria = {"fromBlock": "0x1", "toBlock": old["blockNumber"], "address": token, "topics": old["logs"][0]["topics"]}
+    assert node.rpc("eth_getFilterLogs", node.rpc("eth_newFilter", criteria)) == old["logs"]
+    for question in questions(later)[0]:
+        assert not answer_within(node, question, 0), question
+
+
+def answer_within(node, question, seconds):
+    """None for an error. A node waits only a second for the other chain to know a hash, so this asks again."""
+    until = time.monotonic() + seconds
+    while True:
+        with suppress(RpcError):
+            if answer := node.rpc(*question):
+                return answer
+        if time.monotonic() > until:
+            return None
+        time.sleep(0.2)
