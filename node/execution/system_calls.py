@@ -74,7 +74,7 @@ def start_of_block(header: Header, spec: Spec, call: SystemCall) -> None:
 def apply_operations(operations: Sequence[Operation], journal: JournaledState, keeps_storage: bool = False) -> None:
     """Apply state changes that consensus prescribes. Removes accounts that are then empty (EIP-161).
 
-    ``keeps_storage``: except those with storage, because users may write the slots of a contract before its code.
+    ``keeps_storage``: except those whose slots these set, because users may do that before they set the code.
     """
     if not operations:
         return
@@ -94,9 +94,10 @@ def apply_operations(operations: Sequence[Operation], journal: JournaledState, k
             case RestoreState():
                 pass  # block_run.py sets the block's state root instead
     if keeps_storage:
+        kept = {operation.address for operation in operations if isinstance(operation, SetStorage)}
         journal.begin_transaction()  # forgets which accounts are touched
         for operation in operations:
-            if not isinstance(operation, RestoreState) and journal.can_create_at(operation.address):
+            if not isinstance(operation, RestoreState) and operation.address not in kept:
                 journal.touch(operation.address)
     journal.end_transaction()
 

@@ -146,7 +146,7 @@ class LedgerDesk(DevTransactions):
         before = self._ledger.time()
         ahead = before - self._clock.now_ms() // 1000
         # with several blocks per second, timestamps are ahead of the clock, and time must not move backwards
-        await self.set_time(max(before, self._chain.head.timestamp) + seconds)
+        await self._set_clock(max(before, self._chain.head.timestamp) + seconds)
         return max(0, ahead + seconds)
 
     def time(self) -> int:
@@ -154,10 +154,13 @@ class LedgerDesk(DevTransactions):
         return self._ledger.time()
 
     async def set_time(self, timestamp: int) -> None:
-        """Set the chain's clock."""
+        """Set the chain's clock, also for the next block."""
+        await self._set_clock(timestamp, next_time=None)
+
+    async def _set_clock(self, timestamp: int, **more: int | None) -> None:
         if timestamp >= TIME_MAX:
             raise refused("too far ahead")
-        await self.change(time=timestamp, since=self._clock.now_ms() // 1000, next_time=None)
+        await self.change(time=timestamp, since=self._clock.now_ms() // 1000, **more)
 
     async def set_next_time(self, timestamp: int) -> None:
         """Set the next block's timestamp. The chain's clock continues from there."""

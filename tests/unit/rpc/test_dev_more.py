@@ -49,13 +49,21 @@ async def test_a_time_in_milliseconds_and_a_gas_limit_of_64_bits(dev: Any) -> No
     assert (int(block["timestamp"], 16) // 1000, int(block["gasLimit"], 16)) == (4_000_000, 2**63 - 1)
 
 
-async def test_storage_stays_while_an_account_has_no_code(dev: Any) -> None:
-    word = f"0x{9:064x}"
-    await dev.ask("anvil_setStorageAt", OTHER, 3, word)
+async def test_the_slots_of_a_contract_can_be_written_before_its_code(dev: Any) -> None:
+    await dev.ask("anvil_setStorageAt", OTHER, 3, f"0x{9:064x}")
+    await dev.ask("anvil_setStorageAt", OTHER, 4, f"0x{0:064x}")
     await dev.ask("evm_mine")
-    for code in ("0x00", "0x", "0x01"):
-        await dev.ask("anvil_setCode", OTHER, code)
-        assert await dev.ask("eth_getStorageAt", OTHER, 3) == word
+    await dev.ask("anvil_setCode", OTHER, "0x00")
+    assert int(await dev.ask("eth_getStorageAt", OTHER, 3), 16) == 9
+    await dev.ask("anvil_setCode", OTHER, "0x")
+    assert int(await dev.ask("eth_getStorageAt", OTHER, 3), 16) == 0, "else no contract could be created here again"
+
+
+async def test_more_time_does_not_change_the_timestamp_that_was_set(dev: Any) -> None:
+    await dev.ask("evm_setNextBlockTimestamp", 4_000_000_000)
+    await dev.ask("evm_increaseTime", 100)
+    await dev.ask("evm_mine")
+    assert int((await dev.ask("eth_getBlockByNumber", "latest"))["timestamp"], 16) == 4_000_000_000
 
 
 async def test_an_account_with_code_can_still_send(dev: Any, rpc: Any) -> None:
