@@ -152,7 +152,7 @@ class Node:
         if ahead is None:
             self.pool.on_added.append(self._tell_of_work)
         else:
-            ahead.on_ready = self._tell_of_work
+            ahead.on_ready, ahead.is_wanted = self._tell_of_work, self.pool.__contains__
             self.pool.on_added.append(lambda tx, local: ahead.begin(self.pool.executable_from(tx)))
         if self.ledger is not None:
             self.ledger.queue.on_added = self._on_order

@@ -16,7 +16,7 @@ from evmesh.node.chain.candidates import Candidate, Candidates
 from evmesh.node.chain.feed import Executed
 from evmesh.node.chain.ground import preimages
 from evmesh.node.chain.pinned_facts import CannotFetch, PinnedFacts
-from evmesh.node.chain.reading_ahead import REHEARSAL_GAS, ReadingAhead
+from evmesh.node.chain.reading_ahead import FETCH_PAUSE_SECONDS, REHEARSAL_GAS, ReadingAhead
 from evmesh.node.chain.rules import ChainRules
 from evmesh.node.chain.store import ChainStore
 from evmesh.node.chain.views import Views
@@ -55,8 +55,6 @@ class PayloadStatus:
 ALONE_MS_MAX: Final = 10_000
 """A transaction that takes longer would delay every block that includes it. The node tries it once, then omits it."""
 TOO_SLOW_MAX: Final = 1024
-FETCH_PAUSE_SECONDS: Final = 1.0
-"""Between two attempts to fetch what a block needs."""
 AT_ONCE_GAS_MAX: Final = 1_000_000
 """Takes some milliseconds, or a tenth of a second in the worst case."""
 

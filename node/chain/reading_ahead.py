@@ -29,6 +29,8 @@ ROUNDS_MAX: Final = 10_000
 """The maximum number of fetches for one job. The gas of a transaction cannot pay for more slots."""
 FETCHES_AT_ONCE: Final = 16
 """Each fetch has a connection, and macOS allows a process only 256 open files by default."""
+FETCH_PAUSE_SECONDS: Final = 1.0
+"""After a fetch has failed, before the next attempt."""
 REHEARSAL_GAS: Final = 30_000_000
 """One call of the worker begins no more transactions after this gas."""
 
@@ -69,6 +71,11 @@ class ReadingAhead:
         self._scope: TaskScope | None = None
         self.on_ready: Callable[[], None] = lambda: None
         """Called when a transaction is ready for a block."""
+        self.is_wanted: Callable[[Hash32], bool] = lambda transaction_hash: False
+        """Whether a transaction still waits for a block."""
+        self._failed: dict[Hash32, tuple[_Job, NotHere]] = {}
+        """The jobs whose fetch has failed, by their held transaction; the oldest failure first."""
+        self._has_failed = Wakeup()
 
     def __contains__(self, transaction_hash: bytes) -> bool:
         return transaction_hash in self._held
@@ -77,6 +84,7 @@ class ReadingAhead:
         """Rehearse and fetch in tasks of ``scope`` from now on."""
         self._scope = scope
         scope.spawn(self._rehearse_jobs(), "read ahead")
+        scope.spawn(self._try_again(), "fetch again")
 
     def begin(self, transactions: Sequence[Transaction]) -> None:
         """Keep transactions of one sender, in nonce order, out of blocks until all facts that they read are here."""
@@ -162,7 +170,26 @@ class ReadingAhead:
                 await self._pinned.fetch(missing)
         except CannotFetch as problem:
             self._log.warning("a transaction waits for state of the pinned block", tx=job.held, why=str(problem))
-            self._release(job)  # so that the next block tries again
-            self.on_ready()
+            self._release(job)  # so that the next block tries again, and nobody waits for this attempt
+            self._failed[job.held] = job, missing
+            self._has_failed.ring()
         else:
             self._add(job)
+
+    async def _try_again(self) -> None:
+        """With blocks on demand there may be no next block. So repeat failed fetches, and pause after a failure."""
+        while True:
+            while not self._failed:
+                await self._has_failed.wait()
+            await asyncio.sleep(FETCH_PAUSE_SECONDS)
+            for held in list(self._failed):
+                job, missing = self._failed.pop(held)
+                if not self.is_wanted(held):
+                    continue
+                try:
+                    await self._pinned.fetch(missing)
+                except CannotFetch:
+                    self._failed[held] = job, missing
+                    break
+                self._held[held] += 1
+                self._add(job)

@@ -104,3 +104,18 @@ def test_a_key_stays_in_one_file(shell, origin, tmp_path):
     holders = sorted(name for name, text in texts.items() if KEY in text)
     assert all(name.endswith("source.json") and "secret" in name for name in holders), holders
     assert len(holders) == 2
+
+
+@pytest.mark.timeout(300)
+def test_without_regular_blocks_a_transaction_waits_quietly_until_the_other_chain_is_back(start_network, origin):
+    with Relay(origin[0].url) as relay:
+        net = start_network(fork_url=relay.url, fork_cache=False, fork_retries=0, dev=True, mining=False)
+        token = Contract(net, origin.token.address, load_artifact("DemoToken"))
+        relay.fault = "busy"
+        waits = net.send(1, token.address, data=transfer_to(token, 0), gas=100_000, node=2)
+        net[0].rpc("evm_setAutomine", True)
+        asked = relay.calls["eth_getProof"]
+        net.wait_until(lambda: relay.calls["eth_getProof"] > asked + 16, 30)
+        assert int(net[0].rpc("evmesh_status")["decided"]["number"], 16) < 10, "no decision for each attempt"
+        relay.fault = ""
+        net.wait_included(waits, 3)

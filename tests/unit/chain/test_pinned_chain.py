@@ -142,7 +142,7 @@ async def test_what_cannot_be_had_keeps_one_transaction_only(vm):
         await remote.fetch([address(1), address(9)])
         remote.away = True
         assert (await build(chain, chain.head, call, plain)).transactions == (plain,)
-        await ready(chain, call)
+        await chain.ahead.prepare_block([call], chain.view_at(chain.head), COINBASE, 60_000)  # ends with the failure
         remote.away = False
         assert (await build(chain, chain.head, call, plain)).transactions == (plain,)
         await ready(chain, call)
