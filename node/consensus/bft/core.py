@@ -262,7 +262,7 @@ class BftEngine:
             machine = self.machine
             if machine.decision is not None:
                 self._decide(machine.decision)
-            elif not machine.started and machine.wants_to_start() and not self._awaits_standings():
+            elif not machine.started and self._others_have_started() and not self._awaits_standings():
                 early = head_start.early_block(machine.candidates, machine.votes, self._until_start_ms())
                 if early is not None:
                     machine.candidates.verdict(early)  # requests its execution
@@ -270,6 +270,10 @@ class BftEngine:
                 self._start_height()
             else:
                 return
+
+    def _others_have_started(self) -> bool:
+        # With blocks on demand no timer starts the height. If only one validator has work, it would wait for ever.
+        return self.machine.wants_to_start() or (self.settings.on_demand and self.machine.votes.highest_round >= 0)
 
     def _decide(self, decided: Decided) -> None:
         machine = self.machine

@@ -105,6 +105,14 @@ def test_with_blocks_on_demand_a_waiting_node_sends_its_status():
     assert _repeats_status(bench), "no timer would tell it of a decision that it has missed"
 
 
+@pytest.mark.parametrize("on_demand", [False, True])
+def test_with_blocks_on_demand_one_vote_starts_the_height(on_demand):
+    bench = Bench(settings=BftSettings(on_demand=on_demand), start=False)
+    _decide(bench)
+    bench.hear(*bench.prevotes(0, None, (1,)))
+    assert bench.machine.started == on_demand
+
+
 def _answers(bench: Bench, status: Status, peer: bytes = b"peer") -> list[object]:
     bench.sent.clear()
     bench.effects.clear()
