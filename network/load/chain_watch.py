@@ -103,7 +103,8 @@ class ChainWatch:
 
     async def _look_final(self) -> None:
         final = await self._client.call("eth_getBlockByNumber", "finalized", False)
-        number = int(final["number"], 16) if isinstance(final, dict) else -1
+        # the node may have a newer final block by now, whose transactions the next look finds
+        number = min(int(final["number"], 16), self._head) if isinstance(final, dict) else -1
         now = time.monotonic()
         for height in range(max(self._first, self.finalized + 1), number + 1):
             block = self.blocks.get(height)

@@ -17,6 +17,11 @@ def test_a_mixed_load_survives_a_crash(own_cluster, shell):
     ElementTree.parse(chart)
 
 
+def test_blocks_on_demand_come_faster_than_the_tester_looks(shell):
+    report = shell.up("--dev", block_time=None).json("load", "transfers", "--rate", "100", "--for", "2s")
+    assert (report["sent"], report["final"]) == (200, 200)
+
+
 def test_what_cannot_be_is_refused(own_cluster):
     code, _, err = own_cluster.run("load", "jokes")
     assert (code, "no load called 'jokes'" in err) == (2, True)
