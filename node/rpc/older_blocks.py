@@ -185,7 +185,12 @@ class OlderBlocks:
         self, question: tuple[str, list[Any]], name: str, words: list[Any], own: Callable[[], Any]
     ) -> Any:
         """The other chain's answer if it has the block or transaction of ``question`` up to the pinned block."""
-        if await self._or_older(None, False, *question) is not None:
+        with suppress(NotHere):  # a folder for --fork-cache may have the answer, but not that to the question
+            return self._pinned.answer(name, words)
+        known = None
+        with suppress(CannotFetch):
+            known = await self._fetched(*question)
+        if known is not None:
             return await self._fetched(name, words)
         value = own()
         return await value if iscoroutine(value) else value

@@ -265,20 +265,14 @@ def test_the_other_chain_answers_about_its_blocks_up_to_the_pinned_one(start_net
     for question in (*by_hash, *by_number):
         wanted = there.rpc(*question)
         assert wanted
-        assert answer_within(node, question, 30) == wanted, question
+        assert node.rpc(*question) == wanted, question
     criteria = {"fromBlock": "0x1", "toBlock": old["blockNumber"], "address": token, "topics": old["logs"][0]["topics"]}
     assert node.rpc("eth_getFilterLogs", node.rpc("eth_newFilter", criteria)) == old["logs"]
     for question in questions(later)[0]:
-        assert not answer_within(node, question, 0), question
+        assert not answer_of(node, question), question
 
 
-def answer_within(node, question, seconds):
-    """None for an error. A node waits only a second for the other chain to know a hash, so this asks again."""
-    until = time.monotonic() + seconds
-    while True:
-        with suppress(RpcError):
-            if answer := node.rpc(*question):
-                return answer
-        if time.monotonic() > until:
-            return None
-        time.sleep(0.2)
+def answer_of(node, question):
+    """None for an error."""
+    with suppress(RpcError):
+        return node.rpc(*question)
