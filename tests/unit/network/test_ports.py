@@ -26,7 +26,7 @@ def test_a_reserved_port_is_taken_if_there_is_no_other(monkeypatch):
     (port,) = ports.pick_free(HOST, 1)
     monkeypatch.setattr(ports, "DYNAMIC_RANGE", range(port, port + 1))
     assert ports.pick_free(HOST, 1) == [port]
-    with pytest.raises(Busy, match="no 2 free ports"):
+    with pytest.raises(Busy, match="too few ports are free"):
         ports.pick_free(HOST, 2)
 
 
