@@ -44,7 +44,8 @@ def read_url(text: str) -> str:
         url = os.environ.get(name, "").strip()
         if not url:
             raise BadInput(f"the environment variable {name} is not set", "it should hold the URL")
-    if re.match(r"(localhost|127\.0\.0\.1):\d+(/|$)", url):  # as cast and anvil; elsewhere a key might travel in clear
+    # Assume http:// only for this machine. To another host it could send the user's key unencrypted.
+    if re.match(r"(localhost|127\.0\.0\.1):\d+(/|$)", url):
         url = f"http://{url}"
     parts = urlsplit(url)
     if parts.scheme not in ("http", "https") or not parts.hostname:

@@ -26,7 +26,6 @@ NODES_MAX: Final = 64
 KEYS_MAX: Final = 64
 """The maximum number of validators for one node."""
 ACCOUNTS_MAX: Final = 1000
-GAS_LIMIT_MAX: Final = 2**63 - 1
 
 
 def read_value(read: Callable[[object], Any], value: object, where: str) -> Any:
@@ -162,7 +161,7 @@ READERS: Final[Mapping[str, Callable[[object], Any]]] = {
     "order": _choice(POOL_ORDERS),
     "max_transactions": _number(0, 2**31),
     "number": _number(0, 2**53),
-    "gas_limit": _number(5_000, GAS_LIMIT_MAX),
+    "gas_limit": _number(5_000, 2**63 - 1),
     "code_size_limit": _number(0, CODE_BYTES_MAX),
     "tx_gas_cap": _flag,
     "base_fee": _number(0, 2**63 - 1),

@@ -111,9 +111,9 @@ Examples:
 @click.option("--disable-console-log", "--no-console-log", is_flag=True, help="Do not print what contracts say.")
 @click.option("--disable-default-create2-deployer", "--no-create2", "no_create2", is_flag=True, help="Remove its code.")
 @click.option(
-    "-f", "--fork-url", "--rpc-url", multiple=True, metavar="URL[@BLOCK]", help="Start with the state of this chain."
+    "-f", "--fork-url", "--rpc-url", multiple=True, metavar="URL[@BLOCK]", help="Start from the chain at this URL."
 )
-@click.option("--fork-block-number", type=int, help="Its block (default: the latest); -5: five before the latest.")
+@click.option("--fork-block-number", type=int, help="The other chain's block (default: latest); -5: five before it.")
 @click.option("--fork-header", multiple=True, metavar="'NAME: VALUE'", help="A header for requests to this URL.")
 @click.option("--retries", "fork_retries", type=int, help="How often a request to it is repeated (default 5).")
 @click.option("--no-storage-caching", is_flag=True, help="Do not keep the other chain's state on disk.")

@@ -7,8 +7,9 @@ from typing import Any
 
 from evmesh.network.accounts import random_mnemonic
 from evmesh.network.failures import BadInput
-from evmesh.network.manifest_values import GAS_LIMIT_MAX, MIXED, READERS
+from evmesh.network.manifest_values import MIXED, READERS
 from evmesh.network.remote.known_networks import CHAIN_IDS
+from evmesh.node.execution.header import GAS_LIMIT_MAX
 from evmesh.node.types.engines import BFT, INSTANT
 from evmesh.node.types.operations import CODE_BYTES_MAX
 
@@ -49,7 +50,7 @@ def _limits(flags: dict[str, Any], warn: Callable[[str], None]) -> dict[str, int
     ):
         too_large = (flags[key] or 0) > most
         if too_large:
-            warn(f"note: --{key.replace('_', '-')} is lowered to {most}, the largest one")
+            warn(f"note: --{key.replace('_', '-')} is lowered to its maximum, {most}")
         if too_large or disabled:
             limits[key] = most
     return limits

@@ -50,7 +50,7 @@ def check_host(host: str) -> None:
     try:
         with _socket(host) as probe:
             probe.bind((host, 0))
-    except (OSError, TypeError, ValueError):  # the others are for text that is no host name
+    except (OSError, TypeError, ValueError):  # bind raises the last two for text that is no host name
         raise BadInput(
             f"cannot listen on {host!r}: it is not an address of this machine",
             "give one address with --host, such as 127.0.0.1, or 0.0.0.0 for all",

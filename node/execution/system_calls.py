@@ -74,7 +74,7 @@ def start_of_block(header: Header, spec: Spec, call: SystemCall) -> None:
 def apply_operations(operations: Sequence[Operation], journal: JournaledState, keeps_storage: bool = False) -> None:
     """Apply state changes that consensus prescribes. Removes accounts that are then empty (EIP-161).
 
-    ``keeps_storage``: except those whose slots these set, because users may do that before they set the code.
+    ``keeps_storage``: keep an empty account if an operation sets one of its slots. Users may set its code later.
     """
     if not operations:
         return

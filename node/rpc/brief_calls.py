@@ -201,7 +201,7 @@ class BriefCalls:
         try:
             return short_call(request, setup, self._tables, self.gas_max)
         except NotHere:
-            self._free_tables()  # interrupted tables would raise the same again, also when the fact is here
+            self._free_tables()  # the tables keep this exception, and would raise it for every further call
             raise
 
     def estimate(self, request: CallRequest, setup: CallSetup, vm: VirtualMachine) -> int | None:

@@ -9,6 +9,7 @@ from typing import Annotated
 
 from evmesh.node.chain.pinned_facts import CannotFetch
 from evmesh.node.execution.calls import CallRequest
+from evmesh.node.execution.header import GAS_LIMIT_MAX, GAS_LIMIT_MIN
 from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.rpc.api import Api
@@ -110,9 +111,9 @@ def set_min_gas_price(api: Api, wei: Amount) -> None:
 @dev_method("anvil_setBlockGasLimit", "evm_setBlockGasLimit")
 async def set_gas_limit(api: Api, gas: Amount) -> bool:
     """Set the gas limit of all further blocks. One above 2^63 - 1 is lowered to that."""
-    if gas < 5_000:
-        raise invalid_params("invalid argument 0: a gas limit is at least 5000")
-    await api.dev.change(gas_limit=min(gas, 2**63 - 1))
+    if gas < GAS_LIMIT_MIN:
+        raise invalid_params(f"invalid argument 0: a gas limit is at least {GAS_LIMIT_MIN}")
+    await api.dev.change(gas_limit=min(gas, GAS_LIMIT_MAX))
     return True
 
 

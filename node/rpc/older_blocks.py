@@ -185,7 +185,7 @@ class OlderBlocks:
         self, question: tuple[str, list[Any]], name: str, words: list[Any], own: Callable[[], Any]
     ) -> Any:
         """The other chain's answer if it has the block or transaction of ``question`` up to the pinned block."""
-        with suppress(NotHere):  # a folder for --fork-cache may have the answer, but not that to the question
+        with suppress(NotHere):  # an older --fork-cache folder may have this answer, but none for ``question``
             return self._pinned.answer(name, words)
         known = None
         with suppress(CannotFetch):

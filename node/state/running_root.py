@@ -63,7 +63,7 @@ class RunningRoot:
         return self._root
 
     def _restore_leaves(self, latest: StateDiff, now: StateView) -> None:
-        """Give accounts and slots that have their first values again their first leaves.
+        """Where an account or slot is back at its value from before the block, restore its leaf from then.
 
         On a pinned block's state an unchanged value may have no leaf, and a commit always writes one. The block's own
         root comes from one commit of all changes, which does not see a value that was changed and changed back.

@@ -128,7 +128,7 @@ class Write:
 
     operations: tuple[Operation, ...]
     keeps_storage: bool = False
-    """Keep an empty account whose slots this sets. False in the stored decisions of earlier versions."""
+    """Keep an empty account if an operation sets one of its slots. Earlier versions stored False."""
 
 
 @frozen
