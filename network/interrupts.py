@@ -1,7 +1,8 @@
 """Ctrl-C: a command always ends with a message and exit code 130, and never with a traceback.
 
 Normally Ctrl-C raises KeyboardInterrupt, so that the code can clean up. While modules are imported, and while Python
-ends, an exception would be printed as a traceback. So then the process ends at once.
+ends, an exception would be printed as a traceback. So then the process ends at once. A command that runs a network
+also cleans up after SIGTERM and SIGHUP.
 """
 
 from __future__ import annotations
@@ -13,10 +14,18 @@ import signal
 import sys
 import time
 from collections.abc import Callable
-from types import FrameType
+from types import FrameType, TracebackType
 
 EXIT_CODE = 130
-_AGAIN_SECONDS = 0.01
+ECHO_SECONDS = 0.2
+"""A signal so soon after another is the same request: npm and timeout pass on signals that the whole group gets."""
+
+
+class Terminated(BaseException):
+    """The process has received SIGTERM or SIGHUP."""
+
+
+EXCEPTIONS = (KeyboardInterrupt, Terminated)
 
 
 def end_at_once(first: Callable[[], object] = lambda: None) -> None:
@@ -60,14 +69,52 @@ class Loading:
         self._restore()
 
 
+class RunningNodes:
+    """A block in which Ctrl-C raises KeyboardInterrupt, and SIGTERM and SIGHUP raise Terminated.
+
+    Echoes do not interrupt the clean-up. Ctrl-C and SIGHUP stay ignored if the parent process, such as nohup, wants it.
+    """
+
+    def __enter__(self) -> None:
+        self._quiet_until = 0.0
+        heard = [number for number in (signal.SIGINT, signal.SIGHUP) if signal.getsignal(number) != signal.SIG_IGN]
+        self._before = {number: signal.signal(number, self._raise) for number in (*heard, signal.SIGTERM)}
+
+    def __exit__(self, *problem: object) -> None:
+        for number, handler in self._before.items():
+            if signal.getsignal(number) == self._raise:
+                signal.signal(number, handler)
+
+    def _raise(self, number: int, frame: FrameType | None) -> None:
+        if time.monotonic() >= self._quiet_until:
+            self._quiet_until = time.monotonic() + ECHO_SECONDS
+            raise KeyboardInterrupt if number == signal.SIGINT else Terminated
+
+
+class Unwrapped:
+    """A block that raises the exception of a signal, and not the error that Python has made of it.
+
+    Python 3.11 raises RuntimeError for a signal while a class is made, and compiled modules raise ImportError.
+    """
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, kind: object, problem: BaseException | None, trace: TracebackType | None) -> None:
+        while isinstance(problem, RuntimeError | ImportError):
+            problem = problem.__cause__
+            if isinstance(problem, EXCEPTIONS):
+                raise problem from None
+
+
 def _not_lost(problem: sys.UnraisableHookArgs) -> None:
-    """Raise a KeyboardInterrupt again if it was raised in a destructor or callback, where Python ignores it."""
-    if issubclass(problem.exc_type, KeyboardInterrupt):
-        _thread.start_new_thread(_again, ())
+    """Repeat a signal if its exception was raised in a destructor or callback, where Python ignores it."""
+    if issubclass(problem.exc_type, EXCEPTIONS):
+        _thread.start_new_thread(_again, (signal.SIGTERM if problem.exc_type is Terminated else signal.SIGINT,))
     else:
         sys.__unraisablehook__(problem)
 
 
-def _again() -> None:
-    time.sleep(_AGAIN_SECONDS)
-    os.kill(os.getpid(), signal.SIGINT)  # also wakes the main thread from a sleep
+def _again(number: int) -> None:
+    time.sleep(ECHO_SECONDS)
+    os.kill(os.getpid(), number)  # also wakes the main thread from a sleep

@@ -18,7 +18,7 @@ def say(text: str = "", to: TextIO | None = None, end: str = "\n") -> None:
     """Print a line, to standard output by default. Raises BrokenPipeError if nobody reads it any more."""
     try:
         print(visible(text), file=to, end=end, flush=True)
-    except BrokenPipeError:
+    except OSError:  # also a closed terminal
         if to is not sys.stderr:
             raise
         nobody_reads(to)  # messages for the user never end the command

@@ -10,7 +10,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from evmesh.network import state_file
+from evmesh.network import interrupts, state_file
 from evmesh.network.cli.anvil_settings import settings_of
 from evmesh.network.cli.output import Output
 from evmesh.network.cli.start import stay
@@ -52,10 +52,11 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
         if target is None or not prepared:  # a part of the state must not replace the file that it comes from
             return
         try:
+            out.progress(f"writing the state to {target}")
             state_file.save(clients[0], target)
-        except (Failure, OSError) as error:
+        except (Failure, OSError, KeyboardInterrupt, interrupts.Terminated) as error:
             save_failed = True
-            out.progress(f"warning: the state could not be written to {target}: {error}")
+            out.progress(f"warning: the state could not be written to {target}: {str(error) or 'interrupted'}")
             out.progress(f"the network's files are kept; continue with: evmesh up --resume --name {directory.name}")
 
     try:

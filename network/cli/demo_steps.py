@@ -8,9 +8,9 @@ from typing import Any
 
 import click
 
+from evmesh.network import interrupts
 from evmesh.network.amounts import format_ether
 from evmesh.network.cli.output import Output, seconds, shorten, shown
-from evmesh.network.cli.start import Terminated, termination_as_exception
 from evmesh.network.cluster import run_directory
 from evmesh.network.cluster.observer import clients_of
 from evmesh.network.cluster.run_directory import NetworkFile
@@ -31,7 +31,7 @@ def carry_out(server: WarmServer, values: Mapping[str, object], once: bool, out:
     network = run.network()
     supervisor = Supervisor(run, out.progress)
     keep = False
-    with termination_as_exception():
+    with interrupts.RunningNodes():
         try:
             supervisor.start(server)
             supervisor.wait_connected()
@@ -43,7 +43,7 @@ def carry_out(server: WarmServer, values: Mapping[str, object], once: bool, out:
                 supervisor.judge()
                 supervisor.open_page()
             _show(out, network, verdict, once)
-        except (KeyboardInterrupt, Terminated):
+        except interrupts.EXCEPTIONS:
             out.progress("interrupted; stopping the network")
             raise click.exceptions.Exit(EXIT_INTERRUPTED) from None
         finally:

@@ -7,6 +7,7 @@ import sys
 
 import click
 
+from evmesh.network import interrupts
 from evmesh.network.cli.group import evmesh
 from evmesh.network.cli.output import report_failure
 from evmesh.network.failures import EXIT_FAILURE, EXIT_INTERRUPTED, Failure
@@ -16,7 +17,8 @@ from evmesh.network.say import nobody_reads, say
 def run(words: list[str]) -> int:
     """Run the command line and return its exit code."""
     try:
-        code = evmesh.main(words, prog_name="evmesh", standalone_mode=False)
+        with interrupts.Unwrapped():
+            code = evmesh.main(words, prog_name="evmesh", standalone_mode=False)
         return code if isinstance(code, int) else 0
     except Failure as failure:
         report_failure(failure, "--json" in words)
@@ -27,7 +29,7 @@ def run(words: list[str]) -> int:
         for line in text.getvalue().splitlines():
             say(line, sys.stderr)
         return error.exit_code
-    except (KeyboardInterrupt, click.Abort):
+    except (KeyboardInterrupt, interrupts.Terminated, click.Abort):
         say("interrupted", sys.stderr)
         return EXIT_INTERRUPTED
     except MemoryError:

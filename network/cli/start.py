@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-import contextlib
 import signal
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
-from types import FrameType
 from typing import Any
 
 import click
 
+from evmesh.network import interrupts
 from evmesh.network.cli.banner import banner
 from evmesh.network.cli.output import Output, with_tilde
 from evmesh.network.cli.status_table import status_rows
@@ -28,25 +27,6 @@ from evmesh.node.evm.native import choice
 from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.runtime.platform import processes
 from evmesh.node.version import VERSION
-
-
-class Terminated(BaseException):
-    """The supervisor has received SIGTERM or SIGHUP."""
-
-
-@contextlib.contextmanager
-def termination_as_exception() -> Iterator[None]:
-    """During the block, SIGTERM and SIGHUP raise Terminated, so that the nodes are stopped as after Ctrl-C."""
-
-    def raise_terminated(number: int, frame: FrameType | None) -> None:
-        raise Terminated
-
-    previous = {number: signal.signal(number, raise_terminated) for number in (signal.SIGTERM, signal.SIGHUP)}
-    try:
-        yield
-    finally:
-        for number, handler in previous.items():
-            signal.signal(number, handler)
 
 
 def up(
@@ -86,10 +66,11 @@ def stay(
     network = run.network()
     run_directory.mark_latest(run)
     supervisor = Supervisor(run, out.progress)
-    with termination_as_exception():
+    with interrupts.RunningNodes():
         try:
-            _start_and_watch(supervisor, server, network, detach, out, before_ready, console)
-        except (KeyboardInterrupt, Terminated) as reason:
+            with interrupts.Unwrapped():
+                _start_and_watch(supervisor, server, network, detach, out, before_ready, console)
+        except interrupts.EXCEPTIONS as reason:
             before_stop()
             _stop(supervisor, out, kept)
             if isinstance(reason, KeyboardInterrupt):
@@ -194,7 +175,7 @@ def _stop(supervisor: Supervisor, out: Output, kept: bool) -> None:
         killed = supervisor.stop()
         if killed:
             out.progress(f"{', '.join(killed)} did not stop in time and were killed")
-    except (KeyboardInterrupt, Terminated):
+    except interrupts.EXCEPTIONS:
         signal.signal(signal.SIGINT, signal.SIG_IGN)
         supervisor.kill()
     # everything has ended, so another Ctrl-C must not cause a traceback

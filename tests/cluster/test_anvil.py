@@ -1,8 +1,12 @@
 """``evmesh anvil`` as tools start it: its banner, its files, and a state that goes from one run to the next."""
 
 import json
+import os
+import pty
 import random
 import signal
+import subprocess
+import sys
 import time
 from contextlib import contextmanager
 from pathlib import Path
@@ -11,6 +15,7 @@ import pytest
 
 from evmesh.network.client import NodeClient, RpcError
 from evmesh.network.cluster.ports import pick_free
+from evmesh.network.interrupts import ECHO_SECONDS
 
 DUMP = Path(__file__).parents[1] / "unit" / "rpc" / "anvil_dump.json"
 """Of anvil 1.7.1: four blocks."""
@@ -91,6 +96,74 @@ def test_ctrl_c_during_the_load_loses_nothing(shell, tmp_path):
     process.send_signal(signal.SIGINT)
     process.communicate()
     assert len(json.loads(state.read_bytes())["accounts"][OTHER]["storage"]) == 100_000
+
+
+SIGNAL_IN_AN_IMPORT = """
+import signal, sys
+from evmesh.network.__main__ import main
+number, place, module, *words = sys.argv[1:]
+signal.signal(signal.SIGINT, signal.default_int_handler)
+def send(*arguments):
+    signal.raise_signal(int(number))
+def at_import(event, arguments):
+    if event == "import" and arguments[0] == module:
+        Field = type("Field", (), {place: send})
+        class Owner:
+            field = Field()
+        del Owner.field
+sys.addaudithook(at_import)
+main(words)
+"""
+
+
+@pytest.mark.parametrize("place", ["__set_name__", "__del__"])
+@pytest.mark.parametrize(("number", "code"), [(signal.SIGINT, 130), (signal.SIGTERM, 0)])
+def test_a_signal_that_python_wraps_or_drops_still_saves_the_state(shell, tmp_path, number, code, place):
+    """Tools stop the command as soon as it listens, while it still imports modules."""
+    program = [sys.executable, "-c", SIGNAL_IN_AN_IMPORT, str(number.value), place, "evmesh.network.call_stack"]
+    words = ["anvil", "--nodes", "1", "--port", "0", "--state", tmp_path]
+    done = subprocess.run([*program, *words], capture_output=True, text=True, env=shell.environment)
+    assert (done.returncode, done.stderr.splitlines()[-1]) == (code, "stopped"), done.stderr
+    assert json.loads((tmp_path / "state.json").read_bytes())["accounts"]
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+def test_a_second_signal_ends_the_saving_and_keeps_the_network(shell, tmp_path, number):
+    process = shell.start("anvil", "--nodes", "1", "--port", "0", "--state", str(tmp_path))
+    next(line for line in process.stdout if line.startswith("ready in"))
+    node = shell.json("status")["nodes"][0]
+    client = NodeClient(node["url"])
+    client.call("anvil_setBalance", OTHER, "0x7")
+    client.close()
+    os.kill(node["pid"], signal.SIGSTOP)  # so the saving does not end
+    process.send_signal(number)
+    next(line for line in process.stderr if line.startswith("writing the state to "))
+    time.sleep(2 * ECHO_SECONDS)
+    process.send_signal(number)
+    assert next(line for line in process.stderr if "could not be written" in line).endswith(": interrupted\n")
+    os.kill(node["pid"], signal.SIGCONT)
+    assert "evmesh up --resume" in process.stderr.read()
+    process.communicate()
+    client = NodeClient(shell.json("up", "--resume", "-d")["nodes"][0]["url"])
+    assert client.balance(bytes.fromhex(OTHER[2:])) == 7
+    client.close()
+
+
+def test_a_closed_terminal_saves_the_state(shell, tmp_path):
+    window, terminal = pty.openpty()
+    process = subprocess.Popen(
+        [sys.executable, "-m", "evmesh.network", "anvil", "--nodes", "1", "--port", "0", "--state", tmp_path],
+        stdout=terminal,
+        stderr=terminal,
+        env=shell.environment,
+        preexec_fn=lambda: signal.signal(signal.SIGHUP, signal.SIG_DFL),  # the tests may run under nohup
+    )
+    os.close(terminal)
+    with open(window, encoding="utf-8") as lines:
+        next(line for line in lines if line.startswith("ready in"))
+    process.send_signal(signal.SIGHUP)
+    assert process.wait() == 0
+    assert json.loads((tmp_path / "state.json").read_bytes())["accounts"]
 
 
 def test_a_state_that_cannot_be_written_is_not_lost(shell, tmp_path):

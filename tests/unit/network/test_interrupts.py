@@ -42,9 +42,39 @@ try:
 except KeyboardInterrupt:
     sys.exit(130)
 """
+ECHO = """
+import signal, sys
+from evmesh.network import interrupts
+interrupts.ECHO_SECONDS = 60
+signal.signal(signal.SIGHUP, signal.SIG_IGN)  # as nohup does
+with interrupts.RunningNodes():
+    signal.raise_signal(signal.SIGHUP)
+    try:
+        print("here", flush=True)
+        signal.raise_signal(signal.SIGINT)
+    except KeyboardInterrupt:
+        signal.raise_signal(signal.SIGINT)
+        signal.raise_signal(signal.SIGTERM)
+        sys.exit(130)
+"""
+IN_A_CLASS = """
+import signal
+from evmesh.network.__main__ import main
+from evmesh.network.cli.group import evmesh
+class Field:
+    def __set_name__(self, owner, name):
+        signal.raise_signal(signal.SIGINT)
+def command(*words, **options):
+    print("here", flush=True)
+    class Owner:
+        field = Field()
+evmesh.main = command
+main([])
+"""
+SAID = {LOADING: "cleaned\n", WORKERS: "", DESTRUCTOR: "", ECHO: "", IN_A_CLASS: ""}
 
 
-@pytest.mark.parametrize(("program", "said"), [(LOADING, "cleaned\n"), (WORKERS, ""), (DESTRUCTOR, "")])
+@pytest.mark.parametrize(("program", "said"), SAID.items(), ids=["loading", "workers", "destructor", "echo", "class"])
 def test_ctrl_c(tmp_path, program, said):
     file = tmp_path / "program.py"  # a spawned process imports the program again
     file.write_text(program)
@@ -57,7 +87,7 @@ def test_ctrl_c(tmp_path, program, said):
         preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
     )
     assert process.stdout.readline() == "here\n"
-    if program != DESTRUCTOR:
+    if program in (LOADING, WORKERS):
         os.killpg(process.pid, signal.SIGINT)
     out, errors = process.communicate()  # it ends when the last process has closed the pipes
     assert (process.returncode, out) == (130, said)
