@@ -43,7 +43,7 @@ GENESIS_FILE: Final = "genesis.json"
 JWT_FILE: Final = "jwt.hex"
 PAGE_PORTS_TRIED: Final = 100
 DEV_CALL_GAS_MAX: Final = 10**9
-"""On development networks calls and estimates get the gas of a block, as in anvil, up to this much."""
+"""On development networks without EIP-7825, calls and estimates get the gas of a block, as in anvil, up to this."""
 _SHIFT: Final = 100
 """The distance to the next ports, which are used if another evmesh network has the default ones."""
 
@@ -384,7 +384,7 @@ def _new_node_key(run: RunDirectory, name: str, given: bytes | None) -> bytes:
 def _node_toml(manifest: Manifest, name: str, place: Place, bootnodes: list[str], voters: list[Account]) -> str:
     """The configuration of one node. Paths are relative to the file, so the directory can be moved or mounted."""
     own, clients = manifest.of_node(name), dict(manifest.client)
-    gas_cap = min(manifest.gas_limit, DEV_CALL_GAS_MAX)
+    gas_cap = min(manifest.gas_limit, DEV_CALL_GAS_MAX) if manifest.dev and not manifest.tx_gas_cap else 0
     lines = [
         f"# {name} of an evmesh network; run it with: python -m evmesh.node --config node.toml",
         "[node]",
@@ -412,7 +412,7 @@ def _node_toml(manifest: Manifest, name: str, place: Place, bootnodes: list[str]
         *(['dev_keys_file = "dev.keys"'] if manifest.dev else []),
         f"cors_origins = {_list(manifest.cors)}",
         f"allowed_hosts = {_list((*place.allowed_hosts, *manifest.vhosts))}",
-        *([f"gas_cap = {gas_cap}"] if manifest.dev and gas_cap > RpcSettings().gas_cap else []),
+        *([f"gas_cap = {gas_cap}"] if gas_cap > RpcSettings().gas_cap else []),
         *(["pending_hash = true"] if manifest.pending_hash else []),
         "",
         "[consensus]",

@@ -75,7 +75,7 @@ OVERDUE_MAX: Final = 2048
 KNOWN_PER_PEER_MAX: Final = 4096
 ASKED_PER_PEER_MAX: Final = 2048
 OUTGOING_MAX: Final = 16_384
-ADDED_AT_ONCE_MAX: Final = 32
+ADDED_AT_ONCE_MAX: Final = 20
 """After so many transactions (100 µs each, most of it for the sender) other tasks of the event loop can run."""
 FETCHES: Final = FetchBounds(keys_max=32_768, keys_per_peer_max=16_384, asked_per_peer_max=512, answer_ms=1500)
 SERVED_BYTES: Final = Rate(4 * 1024 * 1024, 16 * 1024 * 1024)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.rpc.backend import Backend
 from evmesh.node.rpc.block_lookup import BlockLookup
-from evmesh.node.rpc.brief_calls import GAS_MAX, GAS_MAX_ON_DEMAND, BriefCalls
+from evmesh.node.rpc.brief_calls import BriefCalls
 from evmesh.node.rpc.dev_ledger import LedgerDesk
 from evmesh.node.rpc.dev_transactions import DevTransactions
 from evmesh.node.rpc.fee_oracle import FeeOracle
@@ -56,7 +56,7 @@ def make_api(backend: Backend) -> Api:
         backend=backend,
         lane=lane,
         trace_lane=WorkLane(runtime.workers, runtime.clock, limits.trace_time_ms, limits.traces_queued_max),
-        brief=BriefCalls(runtime.clock, GAS_MAX if backend.ledger is None else GAS_MAX_ON_DEMAND),
+        brief=BriefCalls(runtime.clock, on_demand=backend.ledger is not None),
         blocks=blocks,
         pending=pending,
         dev=_desk(backend),

@@ -4,8 +4,9 @@
                 │                on the native machine's tables for this block, or on the plain machine
                 └─▶ no, or aborted: run again from the start in the worker thread (work_lane)
 
-eth_estimateGas goes the same way. Contract code cannot notice the limit, so the answer is the same either way. The
-event loop's time for such calls is limited, too: when it is used up, all calls go to the worker thread for a while.
+With blocks on demand, eth_estimateGas goes the same way. Contract code cannot notice the limit, so the answer is the
+same either way. The event loop's time for such calls is limited, too: when it is used up, all calls go to the worker
+thread for a while.
 """
 
 from __future__ import annotations
@@ -157,10 +158,12 @@ def _open_tables(setup: CallSetup, vm: VirtualMachine) -> BlockTables | None:
 class BriefCalls:
     """Decides which calls run on the event loop."""
 
-    def __init__(self, clock: Clock, gas_max: int = GAS_MAX) -> None:
+    def __init__(self, clock: Clock, on_demand: bool = False) -> None:
         self._clock = clock
-        self.gas_max = gas_max
+        self.gas_max = GAS_MAX_ON_DEMAND if on_demand else GAS_MAX
         """The gas that one execution may use."""
+        self.may_estimate = on_demand
+        """An estimate takes several executions. With regular blocks, these would delay the node's votes."""
         self._credit_ms = float(CREDIT_MS_MAX)
         self._credited_ms = clock.monotonic_ms()
         self._long: dict[tuple[Address | None, bytes], None] = {}

@@ -218,7 +218,7 @@ async def long_estimate(api: Api, request: CallRequest, setup: CallSetup) -> int
 def brief_estimate(api: Api, request: CallRequest, setup: CallSetup) -> int | None:
     """The same, computed on the event loop. None if that would take too long."""
     brief = api.brief
-    if not brief.may_begin(request, may_create=True):
+    if not (brief.may_estimate and brief.may_begin(request, may_create=True)):
         return None
     try:
         gas: int | None = run_call(

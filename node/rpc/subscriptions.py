@@ -36,6 +36,8 @@ from evmesh.node.types.transactions import Transaction
 OUTBOX_MESSAGES_MAX: Final = 16_384
 """The logs of a block count as one message for each subscription: they all come before the client can read any."""
 OUTBOX_BYTES_MAX: Final = 64 * 1024 * 1024
+MESSAGE_OVERHEAD_BYTES: Final = 48
+"""What Python needs for a waiting message besides its bytes."""
 
 
 class Topic(StrEnum):
@@ -73,7 +75,7 @@ class Outbox:
         """As ``put``, for messages that count as one."""
         group: list[bytes] = []
         for message in messages:
-            self._bytes += len(message)
+            self._bytes += len(message) + MESSAGE_OVERHEAD_BYTES
             if self._groups.qsize() >= OUTBOX_MESSAGES_MAX or self._bytes > OUTBOX_BYTES_MAX:
                 self.overflowed.set()
             if self.overflowed.is_set():
@@ -87,7 +89,7 @@ class Outbox:
         if not self._leaving:
             self._leaving.extend(await self._groups.get())
         message = self._leaving.popleft()
-        self._bytes -= len(message)
+        self._bytes -= len(message) + MESSAGE_OVERHEAD_BYTES
         return message
 
 

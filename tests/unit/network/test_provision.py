@@ -35,6 +35,15 @@ LEGACY_GENESIS = {
 }
 
 
+@pytest.mark.parametrize(
+    ("dev", "tx_gas_cap", "expected"),
+    [(True, False, 200_000_000), (True, True, 50_000_000), (False, False, 50_000_000)],
+)
+def test_calls_get_the_gas_of_a_block_only_where_transactions_do(make_run, dev, tx_gas_cap, expected):
+    run = make_run(nodes=1, dev=dev, tx_gas_cap=tx_gas_cap, gas_limit=200_000_000)
+    assert load_config(run.config_file("n0")).rpc.gas_cap == expected
+
+
 def test_how_a_node_without_blocks_catches_up(make_run):
     run = make_run(nodes=2, sync="fast")
     assert [load_config(run.config_file(name)).node.sync for name in ("n0", "n1")] == ["fast", "fast"]

@@ -104,12 +104,19 @@ async def test_the_answer_is_the_same_wherever_it_is_made(brief: Any, key: str) 
     assert here == lane
 
 
+async def test_with_regular_blocks_estimates_go_to_the_lane(brief: Any) -> None:
+    begun = brief.dispatcher.begin(body("0x" + "a1" * 20, "eth_estimateGas"))
+    assert iscoroutine(begun)
+    assert "result" in orjson.loads(await begun)
+
+
 @pytest.mark.parametrize("fees", [{}, {"gasPrice": hex(10**10), "from": "0x" + "c1" * 20}])
 async def test_gas_is_estimated_alike_where_it_is_done(
     brief: Any, monkeypatch: pytest.MonkeyPatch, fees: dict[str, str]
 ) -> None:
     if isinstance(brief.backend.vm, Interpreter):
         return
+    brief.api.brief.may_estimate = True
     in_lane: list[int] = []
     run = brief.api.lane.run
     monkeypatch.setattr(brief.api.lane, "run", lambda *given: in_lane.append(1) or run(*given))
@@ -132,6 +139,7 @@ async def test_an_estimate_that_takes_many_executions_goes_to_the_lane(
 ) -> None:
     if isinstance(brief.backend.vm, Interpreter):
         return
+    brief.api.brief.may_estimate = True
     monkeypatch.setattr(brief_calls, "EXECUTIONS_MAX", executions)
     begun = brief.dispatcher.begin(body("0x" + "b8" * 20, "eth_estimateGas"))
     assert iscoroutine(begun) is not at_once
@@ -183,6 +191,7 @@ async def test_a_long_access_list_goes_to_the_lane(brief: Any, accounts: int, sl
     listed = [{"address": f"0x{1_000 + number:040x}", "storageKeys": keys} for number in range(accounts)]
     told, here, lane = await answers(brief, body("0x" + "a1" * 20, accessList=listed))
     assert (told, here) == (at_once, lane)
+    brief.api.brief.may_estimate = True
     estimate = brief.dispatcher.begin(body("0x" + "a1" * 20, "eth_estimateGas", accessList=listed))
     assert iscoroutine(estimate) is (not at_once or isinstance(brief.backend.vm, Interpreter))
     assert "result" in orjson.loads(await estimate if iscoroutine(estimate) else estimate)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 from collections.abc import AsyncIterator
 from itertools import pairwise
 from typing import Any
@@ -127,6 +128,15 @@ async def test_a_quick_reader_gets_all_logs_of_a_block_with_very_many(connected:
     await devnet.mine()
     told = [orjson.loads(await socket.receive_str()) for _ in range(count * each)]
     assert [int(one["params"]["result"]["logIndex"], 16) for one in told] == list(range(count * each))
+
+
+def test_many_small_logs_take_no_more_memory_than_the_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(subscriptions, "OUTBOX_BYTES_MAX", 1_000_000)
+    logs = [bytes(500)] * 1_900
+    assert sum(map(len, logs)) < 1_000_000 < sum(map(sys.getsizeof, logs))
+    outbox = subscriptions.Outbox()
+    outbox.put_together(logs)
+    assert outbox.overflowed.is_set()
 
 
 async def test_who_does_not_read_is_told_and_the_others_hear_on(
