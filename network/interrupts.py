@@ -14,11 +14,11 @@ import signal
 import sys
 import time
 from collections.abc import Callable
-from types import FrameType, TracebackType
+from types import FrameType
 
 EXIT_CODE = 130
 ECHO_SECONDS = 0.2
-"""A signal so soon after another is the same request: npm and timeout pass on signals that the whole group gets."""
+"""A signal can arrive twice within this time: npm and timeout forward signals that their child also gets itself."""
 
 
 class Terminated(BaseException):
@@ -72,7 +72,8 @@ class Loading:
 class RunningNodes:
     """A block in which Ctrl-C raises KeyboardInterrupt, and SIGTERM and SIGHUP raise Terminated.
 
-    Echoes do not interrupt the clean-up. Ctrl-C and SIGHUP stay ignored if the parent process, such as nohup, wants it.
+    Further signals within ECHO_SECONDS are dropped, so that they do not interrupt the clean-up. Ctrl-C and SIGHUP stay
+    ignored if they were ignored before, as under nohup.
     """
 
     def __enter__(self) -> None:
@@ -92,15 +93,15 @@ class RunningNodes:
 
 
 class Unwrapped:
-    """A block that raises the exception of a signal, and not the error that Python has made of it.
+    """A block that raises KeyboardInterrupt or Terminated again if Python has wrapped it in another error.
 
-    Python 3.11 raises RuntimeError for a signal while a class is made, and compiled modules raise ImportError.
+    Python 3.11 wraps it in RuntimeError while it creates a class. An extension module can wrap it in ImportError.
     """
 
     def __enter__(self) -> None:
         pass
 
-    def __exit__(self, kind: object, problem: BaseException | None, trace: TracebackType | None) -> None:
+    def __exit__(self, kind: object, problem: BaseException | None, trace: object) -> None:
         while isinstance(problem, RuntimeError | ImportError):
             problem = problem.__cause__
             if isinstance(problem, EXCEPTIONS):

@@ -43,7 +43,7 @@ GENESIS_FILE: Final = "genesis.json"
 JWT_FILE: Final = "jwt.hex"
 PAGE_PORTS_TRIED: Final = 100
 DEV_CALL_GAS_MAX: Final = 10**9
-"""On development networks without EIP-7825, calls and estimates get the gas of a block, as in anvil, up to this."""
+"""With ``dev`` and without ``tx_gas_cap``, a call gets the gas of a block, as in anvil, but at most this much."""
 _SHIFT: Final = 100
 """The distance to the next ports, which are used if another evmesh network has the default ones."""
 

@@ -163,7 +163,7 @@ class BriefCalls:
         self.gas_max = GAS_MAX_ON_DEMAND if on_demand else GAS_MAX
         """The gas that one execution may use."""
         self.may_estimate = on_demand
-        """An estimate takes several executions. With regular blocks, these would delay the node's votes."""
+        """Whether estimates may run on the event loop. With regular blocks, their executions would delay votes."""
         self._credit_ms = float(CREDIT_MS_MAX)
         self._credited_ms = clock.monotonic_ms()
         self._long: dict[tuple[Address | None, bytes], None] = {}
