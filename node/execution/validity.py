@@ -88,7 +88,9 @@ def check_static(tx: Transaction, spec: Spec, chain_id: int, gas_limit: int) -> 
         blob_gas = check_blobs(tx, spec.blobs)
     elif tx.type == UNSIGNED and tx.to == ORDERS:
         orders_of(tx)
-    elif tx.type == SET_CODE:
+    if tx.ordinary_type == SET_CODE:
+        if SET_CODE not in spec.transaction_types:
+            raise InvalidTransaction(_PRE_FORK[SET_CODE], type=SET_CODE)
         if tx.to is None:
             raise InvalidTransaction(TransactionReason.TYPE_4_TX_CONTRACT_CREATION, sender=sender)
         if not tx.authorization_list:

@@ -80,16 +80,16 @@ async def send_unsigned_transaction(api: Api, request: CallArgument) -> str:
     With blocks on demand the account pays for its gas, as in anvil, unless it has too little for that.
     """
     api.dev.check()
+    if request.blob_versioned_hashes:
+        raise refused("an impersonated account cannot send blobs; sign the transaction and use eth_sendRawTransaction")
     try:
         gas = await gas_on_pending(api, _without_fees(request)) if request.gas is None else request.gas
     except RpcError as error:
         gas = _gas_to_fail_with(api, error)
-    filled = await filled_transaction(api, replace(request, gas=gas))
+    filled = await filled_transaction(api, replace(request, gas=gas, max_fee_per_blob_gas=None))
     account = api.backend.chain.view_at(api.backend.chain.head).account(request.sender)
-    if api.dev.pays_for_all and account is not None and account.balance >= maximum_cost(filled):
-        tx = api.dev.send_as_filled(request.sender, filled)
-    else:
-        tx = api.dev.send_unsigned(request.sender, request.to, request.value, request.data, gas, request.nonce)
+    pays = api.dev.pays_for_all and account is not None and account.balance >= maximum_cost(filled)
+    tx = api.dev.send_unsigned(request.sender, filled, pays)
     await after_sending(api, tx)
     return to_data(tx.hash)
 

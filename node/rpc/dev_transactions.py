@@ -7,7 +7,7 @@ their effects.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -70,7 +70,7 @@ class DevTransactions:
         """Send state changes in a transaction and wait until a block includes it. Returns its hash; raises RpcError."""
         self.check()
         async with self._nonce_lock:  # two calls at once must not use the same nonce
-            tx = self._unsigned(self._sender, ORDERS, 0, encode_operations(operations), None, None)
+            tx = self._state_change(operations)
             self._submit(tx)
         await self.included(tx.hash)
         return tx.hash
@@ -158,39 +158,31 @@ class DevTransactions:
     pays_for_all = False
     """Whether impersonated accounts pay for their gas, as in anvil."""
 
-    def send_unsigned(
-        self, account: Address, to: Address | None, value: int, data: bytes, gas: int, nonce: int | None
-    ) -> Transaction:
-        """Add an unsigned transaction of this account to the pool. Raises RpcError."""
+    def send_unsigned(self, account: Address, filled: Transaction, pays: bool) -> Transaction:
+        """Add a transaction of this account to the pool, without a signature. Raises RpcError.
+
+        ``pays``: whether it keeps its fees.
+        """
         self.check()
-        tx = self._unsigned(account, to, value, data, gas, nonce)
+        tx = replace(filled, type=UNSIGNED, origin=account)
+        if not pays:
+            tx = replace(tx, max_fee_per_gas=0, max_priority_fee_per_gas=0)
         self._submit(tx)
         return tx
 
-    def send_as_filled(self, account: Address, filled: Transaction) -> Transaction:
-        """Add a transaction of this account, with its fees, but without a signature. Raises RpcError."""
-        self.check()
-        tx = replace(filled, type=UNSIGNED, origin=account, access_list=(), authorization_list=())
-        self._submit(tx)
-        return tx
-
-    def _unsigned(
-        self, sender: Address, to: Address | None, value: int, data: bytes, gas: int | None, nonce: int | None
-    ) -> Transaction:
+    def _state_change(self, operations: Sequence[Operation]) -> Transaction:
         tx = Transaction(
             type=UNSIGNED,
-            nonce=self._pool.pending_nonce(sender) if nonce is None else nonce,
-            gas_limit=0 if gas is None else gas,
-            to=to,
-            value=value,
-            data=data,
+            nonce=self._pool.pending_nonce(self._sender),
+            gas_limit=0,
+            to=ORDERS,
+            value=0,
+            data=encode_operations(operations),
             max_fee_per_gas=0,
             max_priority_fee_per_gas=0,
             chain_id=self._chain.chain_id,
-            origin=sender,
+            origin=self._sender,
         )
-        if gas is not None:
-            return tx
         # The height makes the hash unique: after evm_revert the same state change may be sent with the same nonce.
         needed = max(intrinsic_gas(tx, self._chain.spec_for(self._chain.head)))
         return replace(tx, gas_limit=needed + self._chain.head.number)

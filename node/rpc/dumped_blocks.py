@@ -69,7 +69,7 @@ def transaction_entries(chain: Chain, block: Block) -> Iterator[Json]:
                 "gas_used": receipt.cumulative_gas_used - gas_before,
             },
             "receipt": {
-                "type": to_quantity(2 if receipt.type == UNSIGNED else receipt.type),
+                "type": to_quantity(tx.ordinary_type),
                 "status": to_quantity(int(receipt.succeeded)),
                 "cumulativeGasUsed": to_quantity(receipt.cumulative_gas_used),
                 "logs": [
@@ -158,10 +158,10 @@ def _transaction(value: object) -> Transaction:
         max_fee_per_gas=quantity(given.get("maxFeePerGas") if price is None else price),
         max_priority_fee_per_gas=quantity(given.get("maxPriorityFeePerGas") if price is None else price),
         chain_id=chain_id,
-        access_list=() if unsigned else access_list(given.get("accessList") or []),
+        access_list=access_list(given.get("accessList") or []),
         max_fee_per_blob_gas=quantity(given.get("maxFeePerBlobGas") or "0x0"),
         blob_versioned_hashes=blob_hashes(given.get("blobVersionedHashes") or []),
-        authorization_list=() if unsigned else authorizations(given.get("authorizationList") or []),
+        authorization_list=authorizations(given.get("authorizationList") or []),
         origin=address(sender) if unsigned else None,
         y_parity=0 if unsigned else y_parity,
         r=0 if unsigned else quantity(given.get("r")),

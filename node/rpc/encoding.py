@@ -147,7 +147,7 @@ def _transaction(tx: Transaction, gas_price: int) -> Json:
         "to": optional_data(tx.to),
         "transactionIndex": None,
         "value": to_quantity(tx.value),
-        "type": to_quantity(tx.type),
+        "type": to_quantity(tx.ordinary_type),  # client libraries do not know the type UNSIGNED
     }
     if tx.type >= FEE_MARKET:
         answer["maxFeePerGas"] = to_quantity(tx.max_fee_per_gas)
@@ -155,13 +155,12 @@ def _transaction(tx: Transaction, gas_price: int) -> Json:
     if tx.type == BLOB:
         answer["maxFeePerBlobGas"] = to_quantity(tx.max_fee_per_blob_gas)
         answer["blobVersionedHashes"] = [to_data(item) for item in tx.blob_versioned_hashes]
-    if tx.type == SET_CODE:
+    if tx.ordinary_type == SET_CODE:
         answer["authorizationList"] = [authorization(item) for item in tx.authorization_list]
     if tx.chain_id is not None:
         answer["chainId"] = to_quantity(tx.chain_id)
     if tx.type == UNSIGNED:
-        # client libraries know neither this type nor transactions without a signature
-        answer |= {"type": to_quantity(FEE_MARKET), "v": "0x0", "r": "0x1", "s": "0x1"}
+        answer |= {"v": "0x0", "r": "0x1", "s": "0x1"}  # client libraries refuse a transaction without a signature
     else:
         answer |= {"v": to_quantity(tx.v), "r": to_quantity(tx.r), "s": to_quantity(tx.s)}
     if tx.type != LEGACY:
@@ -223,7 +222,7 @@ def receipt(block: Contents | Excerpt, index: int, blob_base_fee: Callable[[Head
         "to": optional_data(tx.to),
         "transactionHash": to_data(tx_hash),
         "transactionIndex": to_quantity(index),
-        "type": to_quantity(FEE_MARKET if value.type == UNSIGNED else value.type),
+        "type": to_quantity(tx.ordinary_type),
     }
     if isinstance(value.status_or_root, bytes):
         answer["root"] = to_data(value.status_or_root)

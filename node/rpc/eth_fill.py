@@ -13,7 +13,7 @@ from evmesh.node.rpc.errors import refused
 from evmesh.node.rpc.eth_calls import brief_estimate, call_setup, check_chain, long_estimate
 from evmesh.node.rpc.methods import Json, method
 from evmesh.node.rpc.parameters import Tag
-from evmesh.node.types.transactions import ACCESS_LIST, LEGACY, Transaction
+from evmesh.node.types.transactions import ACCESS_LIST, FEE_MARKET, LEGACY, Transaction
 
 
 async def gas_on_pending(api: Api, request: CallRequest) -> int:
@@ -50,7 +50,7 @@ async def filled_transaction(api: Api, request: CallRequest) -> Transaction:
     # last, and without a pause before the transaction is sent: others may be sent at the same time
     nonce = api.backend.pool.pending_nonce(request.sender) if request.nonce is None else request.nonce
     kind = filled.type
-    if filled.gas_price is not None:
+    if filled.gas_price is not None and kind == FEE_MARKET:  # older types would drop authorizations and blobs
         kind = ACCESS_LIST if filled.access_list else LEGACY
     return filled.transaction(kind, chain.chain_id, nonce, gas)
 

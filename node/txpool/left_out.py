@@ -57,7 +57,7 @@ class LeftOut:
 
     def note(self, tx: Transaction) -> None:
         """Remember a transaction, unless it has blobs or authorizations: checking those takes too long to repeat it."""
-        if tx.type not in (BLOB, SET_CODE):
+        if tx.ordinary_type not in (BLOB, SET_CODE):
             self._needs.put(tx.hash, _Needs(tx.sender, tx.nonce, maximum_cost(tx), len(tx.encode())))
 
     def forget(self, tx_hash: Hash32) -> None:

@@ -26,7 +26,7 @@ from evmesh.node.txpool.rejection import PoolCode, PoolRejected, rejected_by_rul
 from evmesh.node.txpool.replacement import EvictionKey, EvictionOrder, eviction_key, may_replace
 from evmesh.node.types.blobs import Sidecar
 from evmesh.node.types.invalid import InvalidTransaction
-from evmesh.node.types.transactions import BLOB, SET_CODE, Transaction
+from evmesh.node.types.transactions import BLOB, Transaction
 
 
 @frozen
@@ -208,7 +208,7 @@ class TxPool:
             if self._counts_as_delegated(sender, account):
                 check_in_flight(tx.nonce, queue, self._config.delegated_slots_max)
             authorities: tuple[Address, ...] = ()
-            if tx.type == SET_CODE:
+            if tx.authorization_list:
                 authorities = authorities_of(tx)
                 check_authorities(authorities, self._queues)
             size = len(tx.encode()) + (sidecar.size if sidecar else 0)

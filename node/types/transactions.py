@@ -35,8 +35,10 @@ FEE_MARKET: Final = 2
 BLOB: Final = 3
 SET_CODE: Final = 4
 UNSIGNED: Final = 0x7E
-"""0x7e ‖ rlp([chain_id, nonce, gas_limit, from, to, value, data]). Transactions that pay for their gas also have
-[max_fee_per_gas, max_priority_fee_per_gas] at the end. On such a chain anybody can act for any account."""
+"""0x7e ‖ rlp([chain_id, nonce, gas_limit, from, to, value, data]). On such a chain anybody can act for any account.
+
+Two pairs can follow: max_fee_per_gas and max_priority_fee_per_gas, then access_list and authorization_list. A
+transaction only has as many pairs as it needs."""
 
 SET_CODE_MAGIC: Final = b"\x05"
 """The prefix of the signing hash of authorizations (EIP-7702)."""
@@ -112,6 +114,13 @@ class Transaction:
     def is_free(self) -> bool:
         """Whether it pays nothing for its gas, whatever the base fee."""
         return self.type == UNSIGNED and not self.max_fee_per_gas
+
+    @property
+    def ordinary_type(self) -> int:
+        """The type. For an unsigned transaction, the type of Ethereum that has the same fields."""
+        if self.type != UNSIGNED:
+            return self.type
+        return SET_CODE if self.authorization_list else FEE_MARKET
 
     @property
     def v(self) -> int:
@@ -217,8 +226,12 @@ def use(function: Callable[[bytes], Address | None]) -> None:
 def _encode_unsigned(tx: Transaction) -> bytes:
     assert tx.chain_id is not None, "typed transactions name their chain"
     assert tx.origin is not None, "an unsigned transaction names its sender"
-    fees = [] if tx.is_free else [tx.max_fee_per_gas, tx.max_priority_fee_per_gas]
-    fields = [tx.chain_id, tx.nonce, tx.gas_limit, tx.origin, tx.to or b"", tx.value, tx.data, *fees]
+    fields: list[rlp.Encodable] = [tx.chain_id, tx.nonce, tx.gas_limit, tx.origin, tx.to or b"", tx.value, tx.data]
+    has_lists = tx.access_list or tx.authorization_list
+    if has_lists or not tx.is_free:
+        fields += [tx.max_fee_per_gas, tx.max_priority_fee_per_gas]
+    if has_lists:
+        fields += [_access_items(tx), _authorization_items(tx)]
     return _with_type(UNSIGNED, rlp.encode(fields))
 
 
@@ -232,13 +245,20 @@ def _unsigned_fields(tx: Transaction) -> list[rlp.Encodable]:
         return [tx.nonce, tx.max_fee_per_gas, tx.gas_limit, to, tx.value, tx.data]
     assert tx.chain_id is not None, "typed transactions name their chain"
     fees = [tx.max_fee_per_gas] if tx.type == ACCESS_LIST else [tx.max_priority_fee_per_gas, tx.max_fee_per_gas]
-    accesses = [(address, [slot.to_bytes(32, "big") for slot in slots]) for address, slots in tx.access_list]
-    fields: list[rlp.Encodable] = [tx.chain_id, tx.nonce, *fees, tx.gas_limit, to, tx.value, tx.data, accesses]
+    fields: list[rlp.Encodable] = [tx.chain_id, tx.nonce, *fees, tx.gas_limit, to, tx.value, tx.data, _access_items(tx)]
     if tx.type == BLOB:
         fields += [tx.max_fee_per_blob_gas, tx.blob_versioned_hashes]
     if tx.type == SET_CODE:
-        fields.append([authorization.fields() for authorization in tx.authorization_list])
+        fields.append(_authorization_items(tx))
     return fields
+
+
+def _access_items(tx: Transaction) -> rlp.Encodable:
+    return [(address, [slot.to_bytes(32, "big") for slot in slots]) for address, slots in tx.access_list]
+
+
+def _authorization_items(tx: Transaction) -> rlp.Encodable:
+    return [authorization.fields() for authorization in tx.authorization_list]
 
 
 # --- decoding -----------------------------------------------------------------------------------
@@ -326,6 +346,9 @@ _UNSIGNED: Final = Record(
     "transaction", chainId=U256, nonce=U64, gasLimit=U64, **{"from": STRING + 20}, to=TARGET, value=U256, data=ANY
 )
 _UNSIGNED_WITH_FEES: Final = Record("transaction", **_UNSIGNED.fields, maxFeePerGas=U256, maxPriorityFeePerGas=U256)
+_UNSIGNED_WITH_LISTS: Final = Record(
+    "transaction", **_UNSIGNED_WITH_FEES.fields, accessList=LIST, authorizationList=LIST
+)
 
 
 def _rlp_reason(problem: str) -> TransactionReason:
@@ -368,11 +391,17 @@ def _decode_legacy(raw: bytes) -> Transaction:
 
 def _decode_unsigned(payload: bytes) -> Transaction:
     items = rlp.decode_list(payload)
-    record = _UNSIGNED_WITH_FEES if len(items) > len(_UNSIGNED.fields) else _UNSIGNED
-    chain_id, nonce, gas_limit, origin, target, value, data, *fees = record.from_items(items)
-    if fees and not fees[0]:
+    shorter = (record for record in (_UNSIGNED, _UNSIGNED_WITH_FEES) if len(items) <= len(record.fields))
+    chain_id, nonce, gas_limit, origin, target, value, data, *more = next(shorter, _UNSIGNED_WITH_LISTS).from_items(
+        items
+    )
+    fees, lists = more[:2], more[2:]
+    if lists and not any(lists):
+        raise rlp.RLPError("transaction: two empty lists are left out")
+    if fees and not fees[0] and not lists:
         raise rlp.RLPError("transaction: a fee of 0 is left out")
     max_fee, priority_fee = fees or (0, 0)
+    accesses, authorizations = lists or ([], [])
     return Transaction(
         type=UNSIGNED,
         nonce=nonce,
@@ -383,6 +412,8 @@ def _decode_unsigned(payload: bytes) -> Transaction:
         max_fee_per_gas=max_fee,
         max_priority_fee_per_gas=priority_fee,
         chain_id=chain_id,
+        access_list=_decode_access_list(accesses),
+        authorization_list=tuple(map(_decode_authorization, authorizations)),
         origin=origin,
     )
 

@@ -20,6 +20,7 @@ from evmesh.node.types.transactions import (
     FEE_MARKET,
     LEGACY,
     SET_CODE,
+    UNSIGNED,
     Authorization,
     Transaction,
     decode,
@@ -121,6 +122,25 @@ def test_round_trip(tx: Transaction) -> None:
     assert decoded.sender == ADDRESS
     assert from_block_item(signed.block_item()) == signed
     assert tx.signing_hash() == signed.signing_hash()
+
+
+@settings(deadline=None)
+@given(unsigned(), st.booleans())
+def test_round_trip_without_a_signature(tx: Transaction, free: bool) -> None:
+    tx = replace(tx, type=UNSIGNED, origin=ADDRESS, chain_id=1, max_fee_per_blob_gas=0, blob_versioned_hashes=())
+    if free or not tx.max_fee_per_gas:
+        tx = replace(tx, max_fee_per_gas=0, max_priority_fee_per_gas=0)
+    assert decode(tx.encode()) == tx
+
+
+@pytest.mark.parametrize("end", [[0, 0], [0, 0, [], []], [5, 1, [], []], [5], [5, 1, [[ADDRESS, []]]]])
+def test_a_transaction_without_a_signature_has_one_encoding(end: list[rlp.Encodable]) -> None:
+    start = [1, 0, 21_000, ADDRESS, ADDRESS, 0, b""]
+    for stored in (start, [*start, 5, 1]):
+        raw = bytes((UNSIGNED,)) + rlp.encode(stored)
+        assert replace(decode(raw)).encode() == raw
+    with pytest.raises(InvalidTransaction):
+        decode(bytes((UNSIGNED,)) + rlp.encode([*start, *end]))
 
 
 @settings(deadline=None)
