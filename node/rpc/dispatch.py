@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from copy import copy
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from inspect import iscoroutine
 from typing import Any, Final
 
@@ -35,6 +35,11 @@ YIELD_EVERY: Final = 16
 
 PAUSE_MS_MAX: Final = 100
 """The longest pause of a batch after a slow item, for the requests of other clients."""
+
+FETCHES_MAX: Final = 32
+"""So many reads of a batch can wait together for facts of the pinned block."""
+_READS: Final = ("eth_get", "eth_call", "eth_estimateGas", "eth_chainId", "eth_blockNumber")
+"""How the names of methods begin that change nothing, so that a batch can run them in any order."""
 
 ID_CHARACTERS_MAX: Final = 1_024
 _LIMITS: Final = RpcLimits()
@@ -62,6 +67,23 @@ def error_answer(error: RpcError) -> bytes:
 def _reject_value(value: object) -> object:
     """Called by orjson for a value that has no JSON form."""
     raise TypeError(f"a method returned {type(value).__name__}")
+
+
+@dataclass(slots=True)
+class _Batch:
+    """A batch that is being answered. ``missing``: what the reads at these positions wait for."""
+
+    requests: list[Any]
+    session: Mapping[str, Method] | None
+    deadline: Deadline
+    answers: list[bytes]
+    size: int = 0
+    attempts: int = 0
+    missing: dict[int, NotHere] = field(default_factory=dict)
+
+    def put(self, position: int, answer: bytes) -> None:
+        self.answers[position] = answer
+        self.size += len(answer)
 
 
 class Dispatcher:
@@ -125,31 +147,64 @@ class Dispatcher:
             return error_answer(RpcError(INVALID_REQUEST, "empty batch"))
         if len(requests) > self._limits.batch_items_max:
             return error_answer(RpcError(INVALID_REQUEST, "batch too large"))
-        deadline = Deadline(self._clock, self._limits.request_time_ms)
-        answers: list[bytes] = []
-        size = 0
+        batch = _Batch(requests, session, Deadline(self._clock, self._limits.request_time_ms), [b""] * len(requests))
         for position, request in enumerate(requests):
-            if position % YIELD_EVERY == YIELD_EVERY - 1:
-                await asyncio.sleep(0)
-            if size > self._limits.batch_response_bytes_max:
-                answer = self._refuse(request, RpcError(RESPONSE_TOO_LARGE, "response too large"))
-            elif deadline.passed():
-                answer = self._refuse(request, RpcError(TIMED_OUT, "request timed out"))
-            else:
-                response = self._single(request, session)
-                answer = response if isinstance(response, bytes) else await self._await_then_pause(response)
-            if answer:
-                answers.append(answer)
-                size += len(answer)
-        return b"[%b]" % b",".join(answers) if answers else b""
+            only_reads = self._fetch is not None and _only_reads(request)
+            if batch.missing and (not only_reads or len(batch.missing) >= FETCHES_MAX):
+                await self._finish_reads(batch)
+            await self._answer_item(batch, position, only_reads)
+        await self._finish_reads(batch)
+        answers = b",".join(filter(None, batch.answers))
+        return b"[%b]" % answers if answers else b""
 
-    async def _await_then_pause(self, response: Coroutine[Any, Any, bytes]) -> bytes:
+    async def _answer_item(self, batch: _Batch, position: int, only_reads: bool) -> None:
+        """Store the response. If the item only reads and needs a fact of the pinned block, note that instead."""
+        request = batch.requests[position]
+        batch.attempts += 1
+        if batch.attempts % YIELD_EVERY == 0:
+            await asyncio.sleep(0)
+        answer: bytes | NotHere
+        if batch.size > self._limits.batch_response_bytes_max:
+            answer = self._refuse(request, RpcError(RESPONSE_TOO_LARGE, "response too large"))
+        elif batch.deadline.passed():
+            answer = self._refuse(request, RpcError(TIMED_OUT, "request timed out"))
+        else:
+            try:
+                response = self._single(request, batch.session, fetches=not only_reads)
+                answer = response if isinstance(response, bytes) else await self._await_then_pause(response)
+            except NotHere as missing:
+                answer = missing
+        if isinstance(answer, NotHere):
+            batch.missing[position] = answer.with_traceback(None)  # its frames hold the call's memory
+        else:
+            batch.put(position, answer)
+
+    async def _finish_reads(self, batch: _Batch) -> None:
+        """Fetch at the same time what the waiting reads need. Run them again in turn, until all have a response."""
+        while batch.missing:
+            assert self._fetch is not None, "only a pinned block's state raises NotHere"
+            waiting, batch.missing = batch.missing, {}
+            problems = await asyncio.gather(*map(self._fetch, waiting.values()), return_exceptions=True)
+            for position, problem in zip(waiting, problems, strict=True):
+                if problem is None:
+                    await self._answer_item(batch, position, True)
+                else:
+                    request = batch.requests[position]
+                    method, now_ms = self._methods[request["method"]], self._clock.monotonic_ms()
+                    error = self._to_rpc_error(method, problem)
+                    batch.put(position, self._answer(_id_of(request), method.name, now_ms, error))
+
+    async def _await_then_pause(self, response: Coroutine[Any, Any, bytes]) -> bytes | NotHere:
         """Wait for a batch item. If other requests came meanwhile, pause as long as the item took, to let them run."""
         requests_before, began_ms = self._requests, self._clock.monotonic_ms()
-        answer = await response
+        outcome: bytes | NotHere
+        try:
+            outcome = await response
+        except NotHere as missing:
+            outcome = missing
         if self._requests != requests_before:
             await asyncio.sleep(min(self._clock.monotonic_ms() - began_ms, PAUSE_MS_MAX) / 1000)
-        return answer
+        return outcome
 
     def _refuse(self, request: Any, error: RpcError) -> bytes:
         """The error response to a batch item that is not executed; empty for a notification."""
@@ -158,7 +213,10 @@ class Dispatcher:
             return b"" if _is_notification(request) else _error(b"null", error)
         return _error(request_id, error)
 
-    def _single(self, request: Any, session: Mapping[str, Method] | None) -> bytes | Coroutine[Any, Any, bytes]:
+    def _single(
+        self, request: Any, session: Mapping[str, Method] | None, fetches: bool = True
+    ) -> bytes | Coroutine[Any, Any, bytes]:
+        """The response to one request. Without ``fetches`` it raises NotHere instead of waiting for a fact."""
         request_id = _id_of(request)
         name = request.get("method") if isinstance(request, dict) else None
         well_formed = isinstance(name, str) and request.get("jsonrpc") == "2.0"
@@ -176,12 +234,13 @@ class Dispatcher:
             prepared = self._prepare(arguments)
             value = method.function(self._api, *arguments) if prepared is None else None
             if prepared is not None or iscoroutine(value):
-                return self._answer_async(request_id, method, arguments, prepared, value, started_ms)
+                return self._answer_async(request_id, method, arguments, prepared, value, started_ms, fetches)
             return self._answer(request_id, name, started_ms, self._encoded(value))
         except NotHere as missing:
-            return self._answer_async(
-                request_id, method, arguments, self._get(missing, arguments, started_ms), None, started_ms
-            )
+            if not fetches:
+                raise
+            fetched = self._get(missing, arguments, started_ms)
+            return self._answer_async(request_id, method, arguments, fetched, None, started_ms, fetches)
         except Exception as error:
             return self._answer(request_id, name, started_ms, self._to_rpc_error(method, error))
 
@@ -193,6 +252,7 @@ class Dispatcher:
         prepared: Awaitable[None] | None,
         value: Any,
         started_ms: int,
+        fetches: bool,
     ) -> bytes:
         """Answer a request whose method is a coroutine (``value``) or must wait for ``prepared`` before it runs."""
         while True:
@@ -202,6 +262,8 @@ class Dispatcher:
                     value = method.function(self._api, *arguments)
                 result: bytes | RpcError = self._encoded(await value if iscoroutine(value) else value)
             except NotHere as missing:
+                if not fetches:
+                    raise
                 prepared = self._get(missing, arguments, started_ms)
                 continue
             except Exception as error:
@@ -228,7 +290,7 @@ class Dispatcher:
             return _error(request_id, result)
         return b'{"jsonrpc":"2.0","id":%b,"result":%b}' % (request_id, result)
 
-    def _to_rpc_error(self, method: Method, error: Exception) -> RpcError:
+    def _to_rpc_error(self, method: Method, error: BaseException) -> RpcError:
         """The error for the client. An unexpected exception is logged, and the client gets "internal error"."""
         if isinstance(error, RpcError):
             return error
@@ -262,6 +324,11 @@ def _id_of(request: Any) -> bytes | None:
     if isinstance(request_id, str) and len(request_id) > ID_CHARACTERS_MAX:
         return None
     return orjson.dumps(request_id)
+
+
+def _only_reads(request: Any) -> bool:
+    name = request.get("method") if isinstance(request, dict) else None
+    return isinstance(name, str) and name.startswith(_READS)
 
 
 def _is_notification(request: Any) -> bool:
