@@ -31,6 +31,8 @@ async def filled_transaction(api: Api, request: CallRequest) -> Transaction:
     check_chain(request, api.backend.chain.chain_id)
     if request.to is None and not request.data:
         raise refused("contract creation without any data provided")
+    if request.authorization_list and request.blob_versioned_hashes:
+        raise refused("both authorizationList and blobVersionedHashes specified; send them in two transactions")
     fees, chain = api.fees, api.backend.chain
     next_fee = fees.next_base_fee(chain.head)
     filled = request

@@ -64,6 +64,11 @@ def test_blob_hashes_are_refused_and_not_dropped(sender, problem, fees):
         network.send(sender, blobVersionedHashes=["0x01" + "11" * 31], **fees)
 
 
+def test_no_transaction_has_authorizations_and_blobs():
+    with Network() as network, pytest.raises(RequestRefused, match="both authorizationList and blobVersionedHashes"):
+        network.send(None, blobVersionedHashes=["0x01" + "11" * 31], authorizationList=network.authorizations)
+
+
 def test_unsigned_authorizations_follow_the_rules_of_signed_ones():
     with Network(hardfork="cancun") as network, pytest.raises(RequestRefused, match="not supported"):
         network.send(RICH, authorizationList=network.authorizations, gas="0x20000")
