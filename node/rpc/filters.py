@@ -34,6 +34,8 @@ BLOCKS_KEPT: Final = 4_096
 TRANSACTIONS_KEPT: Final = 16_384
 TRANSACTION_BYTES: Final = 4_096
 """A transaction takes one more place for each 4 KiB of its size, so that the log holds at most 64 MiB."""
+INLINE_POLL_BLOCKS_MAX: Final = 16
+"""A poll searches more blocks in a worker thread, even if they are small."""
 TRIM_BLOCKS: Final = 16
 TRIM_TRANSACTIONS: Final = 1_024
 """After so many new events, those that all filters have read are dropped."""
@@ -269,7 +271,7 @@ class Filters:
         """The logs since the last poll. The filter advances only after the search, so a failed poll loses nothing."""
         position, blocks = found.position, self._unread(self._blocks, key, found)
         enough = Deadline(self._clock, self._limits.call_time_ms // 2)
-        if are_small(*(item.header for item in blocks)):
+        if len(blocks) <= INLINE_POLL_BLOCKS_MAX and are_small(*(item.header for item in blocks)):
             answer, searched = self._logs(blocks, criteria, enough)
         else:
             answer, searched = await self._lane.run(self._logs, blocks, criteria, enough)

@@ -267,3 +267,12 @@ async def test_a_failed_poll_of_pending_transactions_loses_none(devnet: Any, mon
         assert "too many calls" in (await devnet.error("eth_getFilterChanges", key))["message"]
     polls = await asyncio.gather(*(devnet.ask("eth_getFilterChanges", key) for _ in range(2)))
     assert [[tx["hash"] for tx in poll] for poll in polls] == [sent, []]
+
+
+@pytest.mark.parametrize(("blocks", "on_the_loop"), [(16, True), (17, False)])
+async def test_a_poll_reads_few_blocks_on_the_event_loop(devnet: Any, blocks: int, on_the_loop: bool) -> None:
+    key = await devnet.ask("eth_newFilter", {})
+    for _ in range(blocks):
+        await devnet.mine()
+    devnet.api.lane._queued_max = 0
+    assert ("result" in await devnet.request("eth_getFilterChanges", key)) is on_the_loop
