@@ -186,6 +186,7 @@ class Supervisor:
         process.kill_all([*self.run.running().values(), *byzantine.twins(self.run)])
         companion.stop_all(self.run, 0.0)
         self._let_go()
+        process.reap()
 
     def _let_go(self) -> None:
         if self._server is not None and self._server is not self._shared:

@@ -235,6 +235,15 @@ def test_the_first_start_compiles_the_evm_once_and_says_so(make_run, stand_in, s
     assert len(list(tmp_path.glob("native/*.o"))) == 1
 
 
+def test_a_killed_network_leaves_no_zombie_of_a_restarted_node(make_run, supervisor_of, tmp_path):
+    run = make_run()
+    pid = process.spawn([sys.executable, "-c", "import time; time.sleep(60)"], tmp_path / "out", tmp_path / "log")
+    record_of(pid, 1, 2).write(run.process_file("n0"))
+    supervisor_of(run).kill()
+    with pytest.raises(ChildProcessError):
+        os.waitpid(pid, os.WNOHANG)
+
+
 def test_the_exit_code_of_a_node_that_ended_may_come_a_moment_later(tmp_path):
     run = RunDirectory(tmp_path)
     ended = ProcessRecord(2**22 + 1, "never", 0, 0)
