@@ -177,7 +177,6 @@ class Supervisor:
         killed = process.stop_all([*running.values(), *byzantine.twins(self.run)], grace_seconds)
         companion.stop_all(self.run)
         self._let_go()
-        process.reap()
         pids = {record.pid for record in killed}
         return [name for name, record in running.items() if record.pid in pids]
 
@@ -186,12 +185,12 @@ class Supervisor:
         process.kill_all([*self.run.running().values(), *byzantine.twins(self.run)])
         companion.stop_all(self.run, 0.0)
         self._let_go()
-        process.reap()
 
     def _let_go(self) -> None:
         if self._server is not None and self._server is not self._shared:
             self._server.close()
         self._server = None
+        process.reap()
 
     def _fail_on_exit(self) -> None:
         if self._server is None:

@@ -86,7 +86,7 @@ async def send_unsigned_transaction(api: Api, request: CallArgument) -> str:
         gas = await gas_on_pending(api, _without_fees(request)) if request.gas is None else request.gas
     except RpcError as error:
         gas = _gas_to_fail_with(api, error)
-    filled = await filled_transaction(api, replace(request, gas=gas, max_fee_per_blob_gas=None))
+    filled = await filled_transaction(api, replace(request, gas=gas))
     account = api.backend.chain.view_at(api.backend.chain.head).account(request.sender)
     pays = api.dev.pays_for_all and account is not None and account.balance >= maximum_cost(filled)
     tx = api.dev.send_unsigned(request.sender, filled, pays)

@@ -161,7 +161,7 @@ class DevTransactions:
     def send_unsigned(self, account: Address, filled: Transaction, pays: bool) -> Transaction:
         """Add a transaction of this account to the pool, without a signature. Raises RpcError.
 
-        ``pays``: whether it keeps its fees.
+        ``pays``: whether the account pays for the gas.
         """
         self.check()
         tx = replace(filled, type=UNSIGNED, origin=account)

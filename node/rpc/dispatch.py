@@ -39,7 +39,7 @@ PAUSE_MS_MAX: Final = 100
 FETCHES_MAX: Final = 32
 """So many reads of a batch can wait together for facts of the pinned block."""
 _READS: Final = ("eth_get", "eth_call", "eth_estimateGas", "eth_chainId", "eth_blockNumber")
-"""How the names of methods begin that change nothing, so that a batch can run them in any order."""
+"""Prefixes of the methods that only read. A batch may run such items in any order."""
 
 ID_CHARACTERS_MAX: Final = 1_024
 _LIMITS: Final = RpcLimits()
@@ -71,7 +71,7 @@ def _reject_value(value: object) -> object:
 
 @dataclass(slots=True)
 class _Batch:
-    """A batch that is being answered. ``missing``: what the reads at these positions wait for."""
+    """A batch that is being answered. ``missing``: for the position of each waiting read, the facts that it needs."""
 
     requests: list[Any]
     session: Mapping[str, Method] | None
@@ -158,7 +158,7 @@ class Dispatcher:
         return b"[%b]" % answers if answers else b""
 
     async def _answer_item(self, batch: _Batch, position: int, only_reads: bool) -> None:
-        """Store the response. If the item only reads and needs a fact of the pinned block, note that instead."""
+        """Run an item and store its response. A read that needs a fact of the pinned block goes to ``missing``."""
         request = batch.requests[position]
         batch.attempts += 1
         if batch.attempts % YIELD_EVERY == 0:
@@ -180,14 +180,14 @@ class Dispatcher:
             batch.put(position, answer)
 
     async def _finish_reads(self, batch: _Batch) -> None:
-        """Fetch at the same time what the waiting reads need. Run them again in turn, until all have a response."""
+        """Fetch the facts of all waiting reads at once, then run each read again. Repeat until none waits."""
         while batch.missing:
             assert self._fetch is not None, "only a pinned block's state raises NotHere"
             waiting, batch.missing = batch.missing, {}
             problems = await asyncio.gather(*map(self._fetch, waiting.values()), return_exceptions=True)
             for position, problem in zip(waiting, problems, strict=True):
                 if problem is None:
-                    await self._answer_item(batch, position, True)
+                    await self._answer_item(batch, position, only_reads=True)
                 else:
                     request = batch.requests[position]
                     method, now_ms = self._methods[request["method"]], self._clock.monotonic_ms()

@@ -52,7 +52,7 @@ async def filled_transaction(api: Api, request: CallRequest) -> Transaction:
     # last, and without a pause before the transaction is sent: others may be sent at the same time
     nonce = api.backend.pool.pending_nonce(request.sender) if request.nonce is None else request.nonce
     kind = filled.type
-    if filled.gas_price is not None and kind == FEE_MARKET:  # older types would drop authorizations and blobs
+    if filled.gas_price is not None and kind == FEE_MARKET:  # types 0 and 1 have no authorizations or blobs
         kind = ACCESS_LIST if filled.access_list else LEGACY
     return filled.transaction(kind, chain.chain_id, nonce, gas)
 

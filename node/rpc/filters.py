@@ -35,7 +35,7 @@ TRANSACTIONS_KEPT: Final = 16_384
 TRANSACTION_BYTES: Final = 4_096
 """A transaction takes one more place for each 4 KiB of its size, so that the log holds at most 64 MiB."""
 INLINE_POLL_BLOCKS_MAX: Final = 16
-"""A poll searches more blocks in a worker thread, even if they are small."""
+"""The most blocks that a poll searches on the event loop, however small they are."""
 TRIM_BLOCKS: Final = 16
 TRIM_TRANSACTIONS: Final = 1_024
 """After so many new events, those that all filters have read are dropped."""

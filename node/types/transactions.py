@@ -37,8 +37,8 @@ SET_CODE: Final = 4
 UNSIGNED: Final = 0x7E
 """0x7e ‖ rlp([chain_id, nonce, gas_limit, from, to, value, data]). On such a chain anybody can act for any account.
 
-Two pairs can follow: max_fee_per_gas and max_priority_fee_per_gas, then access_list and authorization_list. A
-transaction only has as many pairs as it needs."""
+If it pays for its gas, max_fee_per_gas and max_priority_fee_per_gas follow. If it has an access list or authorizations,
+both fees follow, and then both lists."""
 
 SET_CODE_MAGIC: Final = b"\x05"
 """The prefix of the signing hash of authorizations (EIP-7702)."""
@@ -117,7 +117,7 @@ class Transaction:
 
     @property
     def ordinary_type(self) -> int:
-        """The type. For an unsigned transaction, the type of Ethereum that has the same fields."""
+        """The same as ``type``, except that an unsigned transaction has the type of a signed one with its fields."""
         if self.type != UNSIGNED:
             return self.type
         return SET_CODE if self.authorization_list else FEE_MARKET
@@ -349,6 +349,7 @@ _UNSIGNED_WITH_FEES: Final = Record("transaction", **_UNSIGNED.fields, maxFeePer
 _UNSIGNED_WITH_LISTS: Final = Record(
     "transaction", **_UNSIGNED_WITH_FEES.fields, accessList=LIST, authorizationList=LIST
 )
+_UNSIGNED_BY_LENGTH: Final = {len(record.fields): record for record in (_UNSIGNED_WITH_FEES, _UNSIGNED_WITH_LISTS)}
 
 
 def _rlp_reason(problem: str) -> TransactionReason:
@@ -391,10 +392,8 @@ def _decode_legacy(raw: bytes) -> Transaction:
 
 def _decode_unsigned(payload: bytes) -> Transaction:
     items = rlp.decode_list(payload)
-    shorter = (record for record in (_UNSIGNED, _UNSIGNED_WITH_FEES) if len(items) <= len(record.fields))
-    chain_id, nonce, gas_limit, origin, target, value, data, *more = next(shorter, _UNSIGNED_WITH_LISTS).from_items(
-        items
-    )
+    record = _UNSIGNED_BY_LENGTH.get(len(items), _UNSIGNED)
+    chain_id, nonce, gas_limit, origin, target, value, data, *more = record.from_items(items)
     fees, lists = more[:2], more[2:]
     if lists and not any(lists):
         raise rlp.RLPError("transaction: two empty lists are left out")
