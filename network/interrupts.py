@@ -69,6 +69,42 @@ class Loading:
         self._restore()
 
 
+class BeforeTermination:
+    """A block in which SIGTERM and SIGHUP call ``first`` before they end the process.
+
+    They raise no exception, because an event loop in the block could swallow it. A signal that the program handles or
+    ignores is left alone.
+    """
+
+    def __init__(self, first: Callable[[], object]) -> None:
+        self._first = first
+
+    def __enter__(self) -> None:
+        self._taken = [
+            number for number in (signal.SIGTERM, signal.SIGHUP) if signal.getsignal(number) == signal.SIG_DFL
+        ]
+        try:
+            self._handle(self._end)
+        except ValueError:  # only the main thread gets signals
+            self._taken = []
+
+    def __exit__(self, *problem: object) -> None:
+        self._handle(signal.SIG_DFL)
+
+    def _handle(self, handler: Callable[[int, FrameType | None], None] | signal.Handlers) -> None:
+        for number in self._taken:
+            signal.signal(number, handler)
+
+    def _end(self, number: int, frame: FrameType | None) -> None:
+        self._handle(signal.SIG_IGN)
+        try:
+            self._first()
+        finally:
+            self._handle(signal.SIG_DFL)
+            signal.raise_signal(number)
+            os._exit(128 + number)  # the first process of a container does not end by a signal
+
+
 class RunningNodes:
     """A block in which Ctrl-C raises KeyboardInterrupt, and SIGTERM and SIGHUP raise Terminated.
 

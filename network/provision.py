@@ -278,8 +278,7 @@ def begin(
     if clean and existing.path.exists():
         leftovers.clear(existing)
         existing.remove()
-    run = run_directory.create(name, home)
-    try:
+    with run_directory.filling(name, home) as run:
         places, note = choose_places(manifest)
         wiring = choose_links(places)
         taken = [*wiring.ports.values()] if wiring is not None else []
@@ -289,9 +288,6 @@ def begin(
         for message in filter(None, (note, page_note, *funded)):
             report(f"note: {message}")
         provision(manifest, run, places, seed, wiring, page_port, report)
-    except BaseException:
-        run.remove()
-        raise
     return run
 
 

@@ -35,8 +35,7 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
     if flags["port"]:
         manifest = replace(manifest, node={"n0": NodeManifest(port=flags["port"])})
     directory = begin(manifest.checked(), report=out.progress)
-    directory.add_artifacts(*flags["artifacts"])
-    clients = clients_of(directory.network())
+    clients: list[NodeClient] = []
     prepared = save_failed = False
 
     def prepare() -> None:
@@ -59,13 +58,19 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
             out.progress(f"warning: the state could not be written to {target}: {str(error) or 'interrupted'}")
             out.progress(f"the network's files are kept; continue with: evmesh up --resume --name {directory.name}")
 
-    try:
-        stay(server, directory, False, out, prepare, finish, kept=False, console=not flags["disable_console_log"])
-    finally:
-        for client in clients:
-            client.close()
+    def clean_up() -> None:
         if not directory.running() and not save_failed:
             directory.remove()
+
+    with interrupts.BeforeTermination(clean_up):
+        try:
+            directory.add_artifacts(*flags["artifacts"])
+            clients += clients_of(directory.network())
+            stay(server, directory, False, out, prepare, finish, kept=False, console=not flags["disable_console_log"])
+        finally:
+            for client in clients:
+                client.close()
+            clean_up()
 
 
 def _prepare(

@@ -32,7 +32,7 @@ import os
 import random
 import re
 import shutil
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import asdict, field
 from pathlib import Path
 from typing import Any, Final
@@ -42,6 +42,7 @@ from evmesh.network.cluster import ports
 from evmesh.network.cluster.process import ProcessRecord, write_json
 from evmesh.network.failures import BadInput, Busy, Failure
 from evmesh.network.faults.kinds import BUG_FILE
+from evmesh.network.interrupts import BeforeTermination
 from evmesh.node.primitives.frozen import frozen
 
 FORMAT: Final = 1
@@ -351,6 +352,18 @@ def create(name: str, home: Path | None = None) -> RunDirectory:
             f"cannot create {path}: {error.strerror}", "set XDG_STATE_HOME to a folder you can write"
         ) from None
     return RunDirectory(path)
+
+
+@contextlib.contextmanager
+def filling(name: str, home: Path | None = None) -> Iterator[RunDirectory]:
+    """Create a directory for a block to fill. It is deleted if the block fails or is interrupted. Raises Busy."""
+    run = create(name, home)
+    with BeforeTermination(lambda: shutil.rmtree(run.path)):
+        try:
+            yield run
+        except BaseException:
+            shutil.rmtree(run.path, ignore_errors=True)
+            raise
 
 
 def mark_latest(run: RunDirectory) -> None:

@@ -92,3 +92,25 @@ def test_ctrl_c(tmp_path, program, said):
     out, errors = process.communicate()  # it ends when the last process has closed the pipes
     assert (process.returncode, out) == (130, said)
     assert "Traceback" not in errors
+
+
+OWN_HANDLERS = """
+import signal, threading
+from evmesh.network.interrupts import BeforeTermination
+def block():
+    with BeforeTermination(lambda: print("cleaned", flush=True)):
+        signal.raise_signal(signal.SIGHUP)
+signal.signal(signal.SIGHUP, signal.SIG_IGN)
+thread = threading.Thread(target=block)
+thread.start()
+thread.join()
+block()
+signal.signal(signal.SIGHUP, lambda *_: print("handled", flush=True))
+block()
+signal.raise_signal(signal.SIGTERM)
+"""
+
+
+def test_a_program_that_starts_a_network_keeps_its_signals():
+    done = subprocess.run([sys.executable, "-c", OWN_HANDLERS], capture_output=True, text=True)
+    assert (done.returncode, done.stdout, done.stderr) == (-signal.SIGTERM, "handled\n", "")
