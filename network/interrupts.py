@@ -72,8 +72,8 @@ class Loading:
 class BeforeTermination:
     """A block in which SIGTERM and SIGHUP call ``first`` before they end the process.
 
-    They raise no exception, because an event loop in the block could swallow it. A signal that the program handles or
-    ignores is left alone.
+    The handler raises no exception, because an event loop could swallow it. If the program already handles or ignores
+    one of these signals, that stays so.
     """
 
     def __init__(self, first: Callable[[], object]) -> None:
@@ -102,7 +102,7 @@ class BeforeTermination:
         finally:
             self._handle(signal.SIG_DFL)
             signal.raise_signal(number)
-            os._exit(128 + number)  # the first process of a container does not end by a signal
+            os._exit(128 + number)  # Linux ignores that signal for PID 1, as in a container
 
 
 class RunningNodes:

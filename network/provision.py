@@ -278,7 +278,7 @@ def begin(
     if clean and existing.path.exists():
         leftovers.clear(existing)
         existing.remove()
-    with run_directory.filling(name, home) as run:
+    with run_directory.creating(name, home) as run:
         places, note = choose_places(manifest)
         wiring = choose_links(places)
         taken = [*wiring.ports.values()] if wiring is not None else []

@@ -163,7 +163,7 @@ def load(source: Path, name: str | None, port: int | None, p2p_port: int | None)
     with _opened(source) as archive:
         about = _about(archive, source)
         wanted = name or _free_name(str(about["name"]))
-        with run_directory.filling(wanted) as run:
+        with run_directory.creating(wanted) as run:
             _extract(archive, run, source)
             _settle(run, port, p2p_port)
     return run

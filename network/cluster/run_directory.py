@@ -355,14 +355,18 @@ def create(name: str, home: Path | None = None) -> RunDirectory:
 
 
 @contextlib.contextmanager
-def filling(name: str, home: Path | None = None) -> Iterator[RunDirectory]:
-    """Create a directory for a block to fill. It is deleted if the block fails or is interrupted. Raises Busy."""
+def creating(name: str, home: Path | None = None) -> Iterator[RunDirectory]:
+    """As ``create``, for a ``with`` statement. An exception, SIGTERM or SIGHUP in its body deletes the directory."""
     run = create(name, home)
-    with BeforeTermination(lambda: shutil.rmtree(run.path)):
+
+    def delete() -> None:
+        shutil.rmtree(run.path, ignore_errors=True)
+
+    with BeforeTermination(delete):
         try:
             yield run
         except BaseException:
-            shutil.rmtree(run.path, ignore_errors=True)
+            delete()
             raise
 
 
