@@ -53,7 +53,7 @@ class ChainDoor(Protocol):
     async def forkchoice_updated(
         self, head: Hash32, safe: Hash32, finalized: Hash32, seals: Mapping[Hash32, bytes]
     ) -> None:
-        """Make executed blocks head, safe and finalized, in one durable write."""
+        """Make executed blocks head, safe and finalized, in one durable write. Raises ForkchoiceError."""
         ...
 
     async def store_block(self, block_hash: Hash32, seal: bytes) -> None:

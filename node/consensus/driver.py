@@ -19,6 +19,7 @@ from functools import partial
 from itertools import accumulate
 from typing import Final, Protocol
 
+from evmesh.node.chain.head import ForkchoiceError
 from evmesh.node.chain.payloads import UnknownParent
 from evmesh.node.consensus.doors import ChainDoor
 from evmesh.node.consensus.engine import (
@@ -453,7 +454,13 @@ class ConsensusDriver:
         header, block_hash = effect.block.header, effect.block.hash
         if self._switch is not None:
             await asyncio.sleep(0)  # the votes before it leave first, because other nodes may wait for them
-        await self._chain.forkchoice_updated(block_hash, block_hash, block_hash, {block_hash: effect.seal})
+        seals = {block_hash: effect.seal}
+        try:
+            await self._chain.forkchoice_updated(block_hash, block_hash, block_hash, seals)
+        except ForkchoiceError:
+            # The engine remembers that the block is valid, but the chain keeps only the latest rounds' results.
+            await self._chain.new_payload(effect.block, effect.operations)
+            await self._chain.forkchoice_updated(block_hash, block_hash, block_hash, seals)
         self._seconds_ahead = self._chain.seconds_ahead(self._chain.head)
         if self._signer is not None:
             self._signer.decided(header.number)

@@ -322,6 +322,8 @@ class Decide:
     block: Block
     seal: bytes
     round: int = 0
+    operations: tuple[Operation, ...] = ()
+    """As in ExecutePayload, in case the block must be executed again."""
 
 
 @frozen

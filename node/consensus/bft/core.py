@@ -10,6 +10,7 @@ from dataclasses import replace
 from typing import Final
 
 from evmesh.node.consensus.bft import head_start
+from evmesh.node.consensus.bft.body import operations
 from evmesh.node.consensus.bft.codec import signed_at
 from evmesh.node.consensus.bft.early import EarlyMessages
 from evmesh.node.consensus.bft.evidence import conviction
@@ -282,7 +283,7 @@ class BftEngine:
         self._past.pop(machine.height - PAST_HEIGHTS_MAX, None)
         if not machine.started:
             self._emit(CancelTimer(TimerKey("start", machine.height)))
-        self._emit(Decide(decided.block, encode_seal(decided), decided.certificate.round))
+        self._emit(Decide(decided.block, encode_seal(decided), decided.certificate.round, operations(decided.evidence)))
         for evidence in decided.evidence:
             self.evidence.add(evidence)
             fault = evidence.first

@@ -69,6 +69,7 @@ def test_a_conviction_travels_from_gossip_into_my_block_and_takes_the_weight():
     assert len(bench.engine.validators) == 3
     decide = next(effect for effect in bench.effects if isinstance(effect, Decide))
     assert decode_seal(decide.block, decide.seal).evidence == (evidence,)
+    assert decide.operations == build.operations
     assert bench.told("validator removed by a block")
     assert statement.block_hash == decide.block.hash
 

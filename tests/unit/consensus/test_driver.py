@@ -5,6 +5,7 @@ import itertools
 from collections.abc import Collection
 from dataclasses import replace
 
+from evmesh.node.chain.candidates import CANDIDATES_MAX
 from evmesh.node.chain.chain import Chain
 from evmesh.node.consensus.bft.messages import NIL, NONE, ChainDomain, Kind, Proposal, Statement, decode
 from evmesh.node.consensus.bft.seals import decode_certificate
@@ -14,6 +15,7 @@ from evmesh.node.consensus.sending import LARGE_TOPIC, SMALL_TOPIC
 from evmesh.node.consensus.signer import Secp256k1Key
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.execution.block import transactions_root
+from evmesh.node.execution.builder import PayloadAttributes
 from evmesh.node.p2p.identity import NodeId
 from evmesh.node.p2p.verdict import ACCEPT, Verdict, VerdictKind
 from evmesh.node.storage import schema
@@ -209,6 +211,32 @@ def test_an_invalid_transaction_gets_no_vote_and_the_log_says_whose():
             assert "NONCE_MISMATCH_TOO_HIGH" in line
             blocks = [node.chain.block_by_number(number) for number in range(1, node.chain.head.number + 1)]
             assert not any(block.transactions for block in blocks)
+        await cluster.stop()
+
+    virtually(main())
+
+
+class ManyRounds(Chain):
+    """After each proposal it makes as many other blocks of that height as a chain keeps."""
+
+    async def new_payload(self, block, operations=()):
+        is_new = block.hash != getattr(self, "proposed", None)
+        self.proposed = block.hash
+        status = await super().new_payload(block, operations)
+        for index in range(CANDIDATES_MAX if is_new else 0):
+            randao = keccak256(bytes((index,)))
+            other = PayloadAttributes(timestamp=block.header.timestamp, prev_randao=randao, coinbase=address(8))
+            await self.build_payload(block.header.parent_hash, other, (), 2**62)
+        return status
+
+
+def test_a_decided_block_is_executed_again_if_later_rounds_have_displaced_it():
+    async def main():
+        cluster = Cluster()
+        cluster.nodes[3] = cluster.make(3, key=KEYS[3], chain_class=ManyRounds, execution_ms=0)
+        await cluster.start()
+        await cluster.height(3)
+        cluster.assert_agreement()
         await cluster.stop()
 
     virtually(main())
