@@ -17,7 +17,7 @@ from evmesh.node.types.operations import Operation
 from evmesh.node.types.receipts import Receipt
 
 CANDIDATES_MAX: Final = 64
-"""A faulty proposer can add a block every round. Beyond this the oldest is dropped; it can be executed again."""
+"""Each round can add a block. Beyond this the oldest is dropped; if it is decided, the driver executes it again."""
 
 
 @frozen
@@ -60,6 +60,10 @@ class Candidates:
     def remove(self, block_hash: bytes) -> None:
         """Drop a candidate that is now in the database."""
         self._by_hash.pop(block_hash, None)
+
+    def clear(self) -> None:
+        """Drop all candidates."""
+        self._by_hash.clear()
 
     def remove_if(self, unneeded: Callable[[Block], bool]) -> None:
         """Drop the candidates whose blocks are ``unneeded``."""

@@ -145,7 +145,8 @@ class Chain:
     async def new_payload(self, block: Block, operations: tuple[Operation, ...] = ()) -> PayloadStatus:
         """Execute a block on its parent's state; keep it as a candidate if the result matches every header field.
 
-        ``operations``: state changes that consensus orders, applied before the block's transactions.
+        ``operations``: state changes that consensus orders, applied before the block's transactions. A known block may
+        be accepted by its hash, so the caller must have compared the body with the header.
         """
         async with self.work:
             return await self._payloads.execute(block, operations)
@@ -161,6 +162,10 @@ class Chain:
         """Build a block on ``parent_hash`` and keep it as a candidate (``Payloads.build``). Raises UnknownParent."""
         async with self.work:
             return await self._payloads.build(parent_hash, attributes, candidates, deadline_ms, patient)
+
+    def forget_candidates(self) -> None:
+        """Drop the blocks that were executed but not stored."""
+        self._candidates.clear()
 
     def add_first(self, genesis: Genesis) -> None:
         """Keep a first block as a candidate, for a return to it."""

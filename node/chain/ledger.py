@@ -98,6 +98,8 @@ class Ledger:
         self._runtime = runtime
         self._database = chain.store.database
         self._possible: dict[Hash32, _Possible] = {}
+        self._executed: Hash32 | None = None
+        """The decision whose blocks are the chain's candidates."""
         self._seals: BoundedCache[bytes, bytes] = BoundedCache(SEALS_KEPT)
         self._headers: BoundedCache[int, Header] = BoundedCache(HEADERS_KEPT)
         self._lock = asyncio.Lock()
@@ -228,6 +230,7 @@ class Ledger:
         async with self._lock:
             if parent_hash != self.head.hash:
                 raise UnknownParent(f"0x{parent_hash.hex()}")
+            self._forget_candidates()
             content = Content(self._clock(), self.queue.next_together())
             order = content.orders[0].order if content.orders else None
             if isinstance(order, Mine):
@@ -304,6 +307,7 @@ class Ledger:
 
     async def _execute(self, content: Content) -> PayloadStatus:
         """Let the chain execute a decision's blocks. They must follow its head and have the time that users set."""
+        self._forget_candidates()
         parent, wanted = self._chain.head, self.position.settings.next_time
         for block in content.blocks:
             if block.header.parent_hash != parent.hash:
@@ -320,6 +324,11 @@ class Ledger:
                 return status
             parent, wanted = block.header, None
         return PayloadStatus(valid=True)
+
+    def _forget_candidates(self) -> None:
+        """Nodes have seen different proposals, so no decision may find the blocks of another one."""
+        self._executed = None
+        self._chain.forget_candidates()
 
     async def _outcome(self, content: Content) -> Outcome:
         if content.blocks:
@@ -354,6 +363,7 @@ class Ledger:
         return Block(header, transactions, (), None if head.withdrawals_root is None else ())
 
     def _keep(self, possible: _Possible) -> None:
+        self._executed = possible.block.hash
         self._possible[possible.block.hash] = possible
         while len(self._possible) > STEPS_KEPT:
             del self._possible[next(iter(self._possible))]
@@ -370,6 +380,9 @@ class Ledger:
             taken = self._possible.get(head)
             if taken is None:
                 raise ForkchoiceError(f"decision 0x{head.hex()} was neither built nor checked")
+            if self._executed != head:
+                status = await self._execute(taken.content)
+                assert status.valid, "it was valid at the same position"
             position, outcome = taken.outcome.position, taken.outcome
             row = (taken.block.encode(), seals.get(head, b""), position.encode())
             outcome.batch.put(schema.decision(taken.block.number), rlp.encode_list(list(map(rlp.encode_bytes, row))))
@@ -380,6 +393,8 @@ class Ledger:
             block = self._chain.header_by_hash(position.head)
             if block is None:
                 raise CorruptDatabase(f"block 0x{position.head.hex()} of the ledger is missing")
+            for made in taken.content.blocks:  # an equal block that was undone may have left its ground
+                outcome.batch.delete(schema.ground(made.hash))
             ground = _ground(position, block)
             outcome.batch.entries[schema.GROUND + block.hash] = None if ground is None else ground.encode()
             ground = ground or Ground(block.state_root)

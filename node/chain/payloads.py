@@ -138,8 +138,7 @@ class Payloads:
 
     async def execute(self, block: Block, operations: tuple[Operation, ...] = ()) -> PayloadStatus:
         """Apply ``operations`` and ``block`` to the parent's state and compare the result with every header field."""
-        block_hash = block.hash
-        if self._candidates.get(block_hash) is not None or self._store.header(block_hash) is not None:
+        if self._needs_no_execution(block):
             return PayloadStatus(valid=True)
         parent = self._views.header(block.header.parent_hash)
         if parent is None:
@@ -155,6 +154,12 @@ class Payloads:
         self._candidates.add(candidate)
         self._publish_executed(block, began_ms, built=False)
         return PayloadStatus(valid=True)
+
+    def _needs_no_execution(self, block: Block) -> bool:
+        if self._views.with_grounds:
+            # an undone block may have begun with other writes of users, and nobody has executed that of a dump
+            return self._store.canonical_hash(block.number) == block.hash
+        return self._views.header(block.hash) is not None
 
     def _publish_executed(self, block: Block, began_ms: int, built: bool) -> None:
         elapsed_ms = self._runtime.clock.monotonic_ms() - began_ms

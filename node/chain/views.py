@@ -93,7 +93,10 @@ class Views:
 
     def ground(self, header: Header) -> Ground:
         """The state and header fields with which the next block starts."""
-        return self._store.ground(header) if self.with_grounds else Ground(header.state_root)
+        # A candidate can equal an undone block. What users wrote after that block was undone with it.
+        if self.with_grounds and self._candidates.get(header.hash) is None:
+            return self._store.ground(header)
+        return Ground(header.state_root)
 
     def _node(self, node_hash: bytes) -> bytes | None:
         found = self._store.node(node_hash)

@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.contents import Contents
+from evmesh.node.consensus.proposal_fields import has_its_body
 from evmesh.node.evm.native import choice
 from evmesh.node.p2p.peer import PeerInfo
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
@@ -134,7 +135,10 @@ async def check_decision(api: Api, encoded: bytes) -> Json:
     """Whether this node accepts a decision after its latest one: {valid, reason, facts}. Nothing is decided by this."""
     if api.backend.ledger is None:
         raise refused("this network makes blocks at its own pace, without decisions")
-    status = await api.backend.ledger.new_payload(decoded_block(encoded))
+    block = decoded_block(encoded)
+    if not has_its_body(block):
+        raise refused("the decision's body does not belong to its header: send the raw field of evmesh_decision")
+    status = await api.backend.ledger.new_payload(block)
     return {"valid": status.valid, "reason": status.reason, "facts": plain(status.facts)}
 
 

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+from dataclasses import replace
 from typing import Any
 
 import orjson
+import pytest
 
 from evmesh.network.bisect import Finding, Kind, find_difference
 from evmesh.network.bisect_decisions import has_only_blocks
@@ -105,3 +107,13 @@ async def test_orders_without_blocks() -> None:
     found = await compared(first, second)
     assert (found.kind, found.decision) == (Kind.INPUT, 1)
     assert "decision     1" in result_lines(found, ("first", "second"))[0]
+
+
+async def test_a_known_decision_with_another_body_is_not_called_valid() -> None:
+    node = Node()
+    alone: Any = [node]
+    decision = await decide(alone, transfer(0, 0))
+    assert (await asyncio.to_thread(node.ask, "evmesh_checkDecision", "0x" + decision.encode().hex()))["valid"]
+    emptied = replace(decision, transactions=())
+    with pytest.raises(Failure, match="body does not belong to its header"):
+        await asyncio.to_thread(node.ask, "evmesh_checkDecision", "0x" + emptied.encode().hex())
