@@ -116,3 +116,13 @@ async def test_a_write_stays_if_the_engine_api_brings_the_head_again() -> None:
     await order([node], Write((SetBalance(SOMEBODY, 7),)))
     assert (await node.chain.new_payload(head)).valid
     assert node.balance() == 7
+
+
+async def test_a_proposal_can_be_decided_after_a_later_one_was_refused() -> None:
+    proposer, voter = Node(), Node()
+    honest = await build(proposer, transfer(0, 0))
+    lie = proposing(proposer, replace(first_block(honest), transactions=()))
+    assert (await voter.ledger.new_payload(honest)).valid
+    assert not (await voter.ledger.new_payload(lie)).valid
+    await voter.ledger.forkchoice_updated(honest.hash, honest.hash, honest.hash, {})
+    assert voter.chain.head == first_block(honest).header

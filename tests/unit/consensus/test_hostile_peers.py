@@ -266,6 +266,34 @@ def test_a_block_with_another_body_does_not_spoil_the_real_one(engine, change):
     virtually(main())
 
 
+def test_a_proposer_cannot_forge_the_attestations_in_its_block():
+    """The first check covers only the proposer's signature, which is true here."""
+
+    async def main():
+        cluster, node = await _network("pos")
+        handler = node.switch.handlers[LARGE_TOPIC]
+        keys = {signer.address: signer for signer in map(Secp256k1Key, KEYS)}
+        verdicts = []
+
+        async def after_the_lie(peer, payload):
+            true = node.driver._codec.decode(payload)
+            if true.body.attestations and not verdicts:
+                body = replace(true.body, attestations=(true.body.attestations[0].signed(true.signature),))
+                header = replace(true.block.header, parent_beacon_block_root=body.root)
+                lie = SignedBlock(replace(true.block, header=header), body)
+                signature = keys[lie.validator].sign(lie.signing_digest(node.driver.engine.rules))
+                verdicts.append(await handler(STRANGER, lie.signed(signature).encode()))
+            return await handler(peer, payload)
+
+        node.switch.handlers[LARGE_TOPIC] = after_the_lie
+        await cluster.until(lambda: bool(verdicts))
+        await cluster.stop()
+        assert verdicts[0].kind is REJECT
+        assert "signed by another key" in verdicts[0].why
+
+    virtually(main())
+
+
 def test_strikes_mute_and_fade():
     refusals = Refusals()
     peer, other = b"\x01" * 32, b"\x02" * 32
