@@ -98,8 +98,8 @@ class Ledger:
         self._runtime = runtime
         self._database = chain.store.database
         self._possible: dict[Hash32, _Possible] = {}
-        self._executed: Hash32 | None = None
-        """The decision whose blocks are the chain's candidates."""
+        self._candidates_of: Hash32 | None = None
+        """The hash of the decision whose executed blocks the chain holds as candidates."""
         self._seals: BoundedCache[bytes, bytes] = BoundedCache(SEALS_KEPT)
         self._headers: BoundedCache[int, Header] = BoundedCache(HEADERS_KEPT)
         self._lock = asyncio.Lock()
@@ -326,8 +326,8 @@ class Ledger:
         return PayloadStatus(valid=True)
 
     def _forget_candidates(self) -> None:
-        """Nodes have seen different proposals, so no decision may find the blocks of another one."""
-        self._executed = None
+        """Drop the blocks of earlier proposals. Not all nodes have them, so no decision may depend on them."""
+        self._candidates_of = None
         self._chain.forget_candidates()
 
     async def _outcome(self, content: Content) -> Outcome:
@@ -363,7 +363,7 @@ class Ledger:
         return Block(header, transactions, (), None if head.withdrawals_root is None else ())
 
     def _keep(self, possible: _Possible) -> None:
-        self._executed = possible.block.hash
+        self._candidates_of = possible.block.hash
         self._possible[possible.block.hash] = possible
         while len(self._possible) > STEPS_KEPT:
             del self._possible[next(iter(self._possible))]
@@ -380,9 +380,9 @@ class Ledger:
             taken = self._possible.get(head)
             if taken is None:
                 raise ForkchoiceError(f"decision 0x{head.hex()} was neither built nor checked")
-            if self._executed != head:
+            if self._candidates_of != head:
                 status = await self._execute(taken.content)
-                assert status.valid, "it was valid at the same position"
+                assert status.valid, "this node has built or accepted the decision, and has decided nothing since"
             position, outcome = taken.outcome.position, taken.outcome
             row = (taken.block.encode(), seals.get(head, b""), position.encode())
             outcome.batch.put(schema.decision(taken.block.number), rlp.encode_list(list(map(rlp.encode_bytes, row))))
@@ -393,7 +393,8 @@ class Ledger:
             block = self._chain.header_by_hash(position.head)
             if block is None:
                 raise CorruptDatabase(f"block 0x{position.head.hex()} of the ledger is missing")
-            for made in taken.content.blocks:  # an equal block that was undone may have left its ground
+            # A reverted block can have had the same hash. Users' writes after it must not come back.
+            for made in taken.content.blocks:
                 outcome.batch.delete(schema.ground(made.hash))
             ground = _ground(position, block)
             outcome.batch.entries[schema.GROUND + block.hash] = None if ground is None else ground.encode()

@@ -138,7 +138,7 @@ class Payloads:
 
     async def execute(self, block: Block, operations: tuple[Operation, ...] = ()) -> PayloadStatus:
         """Apply ``operations`` and ``block`` to the parent's state and compare the result with every header field."""
-        if self._needs_no_execution(block):
+        if self._is_known_as_valid(block):
             return PayloadStatus(valid=True)
         parent = self._views.header(block.header.parent_hash)
         if parent is None:
@@ -155,9 +155,10 @@ class Payloads:
         self._publish_executed(block, began_ms, built=False)
         return PayloadStatus(valid=True)
 
-    def _needs_no_execution(self, block: Block) -> bool:
+    def _is_known_as_valid(self, block: Block) -> bool:
         if self._views.with_grounds:
-            # an undone block may have begun with other writes of users, and nobody has executed that of a dump
+            # Other stored blocks prove nothing. Users may have changed the parent's state since a block was reverted,
+            # and no node has executed the blocks of a dump.
             return self._store.canonical_hash(block.number) == block.hash
         return self._views.header(block.hash) is not None
 

@@ -93,7 +93,7 @@ class Views:
 
     def ground(self, header: Header) -> Ground:
         """The state and header fields with which the next block starts."""
-        # A candidate can equal an undone block. What users wrote after that block was undone with it.
+        # A candidate has no writes yet. A stored ground under its hash belongs to a reverted block.
         if self.with_grounds and self._candidates.get(header.hash) is None:
             return self._store.ground(header)
         return Ground(header.state_root)

@@ -323,7 +323,7 @@ class Decide:
     seal: bytes
     round: int = 0
     operations: tuple[Operation, ...] = ()
-    """As in ExecutePayload, in case the block must be executed again."""
+    """The state changes that consensus orders. The driver needs them if it must execute the block again."""
 
 
 @frozen

@@ -1,4 +1,4 @@
-"""What a decision does must not depend on the blocks that a node has seen in other rounds or on undone branches.
+"""Blocks that a node knows from other rounds or reverted branches must not change the result of a decision.
 
 A block's hash says nothing about the body that came with it, nor about users' writes since its parent.
 """
