@@ -95,11 +95,15 @@ def _cause(reports: Reports, name: str, viewers: Sequence[str]) -> Cause:
     if report.state == "not answering":
         return cause("it runs, but does not answer", remedy=f"evmesh logs {name}")
     client = report.consensus.get("executionClient") or {}
+    other = next((node.name for node in reports.answering if node.name != name), "n0")
     if client.get("problem"):
-        other = next((node.name for node in reports.answering if node.name != name), "n0")
         remedy = f"evmesh bisect {other} {name}; with a client that is right, evmesh restart {name}"
         why = f"its execution client at {client['url']} {client['problem']}"
         return cause(why, remedy=remedy if client.get("refuses") else _CLIENT)
+    if report.consensus.get("refusedDecision"):
+        what = "decision #" if reports.on_demand else "#"
+        why = f"finds {what}{report.consensus['height']} invalid, which the others have decided, and cannot go on"
+        return cause(why, remedy=f"evmesh bisect {other} {name}")
     lost = board.on_node(name, "lost-disk")
     if report.consensus.get("watchOnly") or (lost is not None and _is_silent(reports, report, lost)):
         why = report.consensus.get("watchOnly") or "its disk was lost, and with it the log of its signatures"

@@ -186,10 +186,11 @@ def consensus(api: Api) -> Json:
 
     All engines: ``engine``, ``height`` (of the next block), ``validators``, ``syncing`` (false or {from, to}),
     ``waitingMessages``, ``refusedMessages`` by reason. bft: ``round``, ``step``, ``proposer``, ``proposal``, the
-    ``prevotes`` and ``precommits`` of the round by block, the locked and the valid block, ``evidence``. pos: ``slot``,
-    ``epoch``, ``nextSlotInMs``, ``head``, ``justified``, ``finalized``, ``votes`` of the epoch, ``missing`` votes,
-    ``slashed``, ``tree`` (as in evmesh_blockTree), ``wallClockAheadMs`` (by how much this node's clock is ahead of the
-    time that it uses for slots; not 0 while most peers have another time).
+    ``prevotes`` and ``precommits`` of the round by block, the locked and the valid block, ``evidence``,
+    ``refusedDecision`` (a block that a quorum has decided and that this node finds invalid). pos: ``slot``, ``epoch``,
+    ``nextSlotInMs``, ``head``, ``justified``, ``finalized``, ``votes`` of the epoch, ``missing`` votes, ``slashed``,
+    ``tree`` (as in evmesh_blockTree), ``wallClockAheadMs`` (by how much this node's clock is ahead of the time that it
+    uses for slots; not 0 while most peers have another time).
     """
     answer: Json = plain(dict(api.backend.consensus.inspect()))
     return answer

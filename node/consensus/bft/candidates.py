@@ -97,6 +97,10 @@ class Candidates:
         self._log_refusal(proposal.block.hash, "TIMESTAMP_AHEAD", {"header": timestamp, "ours": f"<= {latest}"})
         return False
 
+    def is_refused(self, block_hash: Hash32) -> bool:
+        """Whether this node has found the block invalid. Unlike ``verdict``, it requests no execution."""
+        return self._validity.get(block_hash) is False
+
     def verdict(self, block: Block) -> bool | None:
         """Whether the block is valid. None: not known yet; the first call requests its execution."""
         block_hash = block.hash

@@ -33,6 +33,7 @@ def inspect_machine(machine: RoundMachine | None, validators: ValidatorSet) -> d
         "lockedBlock": to_data(machine.locked_block.hash) if machine.locked_block else None,
         "validRound": machine.valid_round,
         "validBlock": to_data(machine.valid_block.hash) if machine.valid_block else None,
+        "refusedDecision": _refused_decision(machine),
         "votesSeen": votes.votes_seen,
         "prevotes": _votes(votes.voters(Kind.PREVOTE, round_number)),
         "precommits": _votes(votes.voters(Kind.PRECOMMIT, round_number)),
@@ -45,6 +46,14 @@ def inspect_evidence(evidence: Mapping[tuple[Address, int], Evidence]) -> list[d
         {"validator": to_data(validator), "height": height, "kind": conviction(found.first, found.second)}
         for (validator, height), found in evidence.items()
     ]
+
+
+def _refused_decision(machine: RoundMachine) -> str | None:
+    """The hash of a block that a quorum has decided and that this node finds invalid. The node cannot go on then."""
+    decided = [block_hash for _, block_hash in machine.votes.decisions]
+    if machine.certified is not None:
+        decided.append(machine.certified.block.hash)
+    return next((to_data(block_hash) for block_hash in decided if machine.candidates.is_refused(block_hash)), None)
 
 
 def _votes(votes: Iterable[Statement]) -> list[dict[str, object]]:

@@ -267,6 +267,16 @@ def test_r6_never_decides_a_block_it_finds_invalid():
     bench.hear(bench.proposal(0, block), bench.decided(0, block))
     assert bench.engine.height == 1
     assert bench.told("a quorum decided a block that this node finds invalid")
+    assert bench.engine.inspect()["refusedDecision"] == "0x" + block.hash.hex()
+
+
+def test_an_invalid_block_is_a_refused_decision_only_with_a_quorum_of_precommits():
+    bench = Bench()
+    block = bench.block(b"b", wrong_root=True)
+    bench.hear(bench.proposal(0, block), *bench.precommits(0, block, (1, 2)))
+    assert bench.engine.inspect()["refusedDecision"] is None
+    bench.hear(*bench.precommits(0, block, (3,)))
+    assert bench.engine.inspect()["refusedDecision"] == "0x" + block.hash.hex()
 
 
 def test_r6_asks_for_a_block_it_does_not_have():
