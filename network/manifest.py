@@ -232,11 +232,7 @@ class Manifest:
             raise BadInput("only a development network can make blocks on request", "add --dev, and no pos")
         if self.dev and self.state_history:
             raise BadInput("a development network needs all its states", "leave out state_history")
-        if self.sync == "fast" and (self.dev or engine.alone):
-            raise BadInput(
-                "fast sync does not work with a single node, or with a development network, which needs all states",
-                "leave out sync",
-            )
+        check_sync(self.sync, self.consensus, self.dev)
         self._check_fork()
         self._check_clients()
         if "hardfork" in self.given:
@@ -279,6 +275,15 @@ class Manifest:
                 "a client of its own needs this network's genesis file and a secret before the network starts",
                 "evmesh provision --external FOLDER writes both; then: --jwt-secret FOLDER/jwt.hex",
             )
+
+
+def check_sync(sync: str, engine: str, dev: bool) -> None:
+    """Raises BadInput if the nodes of such a network cannot get the chain in this way."""
+    if sync == "fast" and (dev or ENGINES[engine].alone):
+        raise BadInput(
+            "fast sync does not work with a single node, or with a development network, which needs all states",
+            "leave out sync",
+        )
 
 
 def load_manifest(path: Path) -> Manifest:

@@ -21,6 +21,7 @@ from evmesh.network.amounts import format_ether
 from evmesh.network.cluster import leftovers, links, port_holders, ports, run_directory
 from evmesh.network.cluster.process import write_json, write_secret
 from evmesh.network.cluster.run_directory import (
+    DEV_KEYS_FILE,
     PAGE_HOST,
     REMOTE_FOLDER,
     NetworkFile,
@@ -206,7 +207,7 @@ def provision(
         own = voters.get(name, [])
         if manifest.dev:
             write_secret(
-                run.node_dir(name) / "dev.keys",
+                run.node_dir(name) / DEV_KEYS_FILE,
                 "\n".join(account.private_key.hex() for account in funded_accounts(manifest)),
             )
         for index, voter in enumerate(own):
@@ -405,7 +406,7 @@ def _node_toml(manifest: Manifest, name: str, place: Place, bootnodes: list[str]
         "[rpc]",
         f"host = {_string(place.http_host)}",
         f"port = {place.http_port}",
-        *(['dev_keys_file = "dev.keys"'] if manifest.dev else []),
+        *([f"dev_keys_file = {_string(DEV_KEYS_FILE)}"] if manifest.dev else []),
         f"cors_origins = {_list(manifest.cors)}",
         f"allowed_hosts = {_list((*place.allowed_hosts, *manifest.vhosts))}",
         *([f"gas_cap = {gas_cap}"] if gas_cap > RpcSettings().gas_cap else []),

@@ -16,6 +16,7 @@ from evmesh.network.cluster.process import ProcessRecord
 from evmesh.network.cluster.readiness import wait_height
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import BadInput, nearest
+from evmesh.network.manifest import check_sync
 from evmesh.node.config import SYNC_MODES
 
 
@@ -105,8 +106,8 @@ def restart(
     entry = run.node(node)
     if mutate is not None and not _mutated(run, node, mutate, out):
         return
-    if sync is not None and sync not in SYNC_MODES:
-        raise BadInput(f"--sync: {sync!r} is not one of {', '.join(SYNC_MODES)}", f"evmesh restart {node} --sync fast")
+    if sync is not None:
+        _check_sync(run, node, sync)
     if lose_disk and tear_log:
         raise BadInput("--lose-disk and --tear-log exclude each other", "a lost disk has no log")
     if lose_disk:
@@ -136,6 +137,14 @@ def restart(
     caught_up = f", caught up {synced} blocks to #{head}" if others and not no_wait else ""
     out.line(f"{node} runs again (pid {record.pid}){caught_up} in {seconds(took)}")
     out.document({"node": node, "pid": record.pid, "synced_blocks": synced, "head": head, "seconds": round(took, 3)})
+
+
+def _check_sync(run: RunDirectory, node: str, sync: str) -> None:
+    """Raises BadInput. The node keeps the setting, so a wrong one would keep the network from starting again."""
+    if sync not in SYNC_MODES:
+        raise BadInput(f"--sync: {sync!r} is not one of {', '.join(SYNC_MODES)}", f"evmesh restart {node} --sync fast")
+    network = run.network()
+    check_sync(sync, network.engine, network.dev)
 
 
 def _mutated(run: RunDirectory, node: str, name: str, out: Output) -> bool:

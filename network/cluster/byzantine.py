@@ -12,7 +12,7 @@ from typing import Final
 from evmesh.network.cluster import links, node_disk, ports, process, readiness
 from evmesh.network.cluster.fault_board import read_board
 from evmesh.network.cluster.process import ProcessRecord
-from evmesh.network.cluster.run_directory import RunDirectory, moved_config
+from evmesh.network.cluster.run_directory import DEV_KEYS_FILE, RunDirectory, moved_config
 from evmesh.network.failures import Failure
 from evmesh.node.runtime.own_program import own_program
 
@@ -68,8 +68,9 @@ def start_twin(run: RunDirectory, node: str, peers: Sequence[str] = ()) -> Proce
     node_disk.copy_database(run, node, folder / "db")
     (folder / "node.key").unlink(missing_ok=True)
     process.write_secret(folder / "node.key", secrets.token_bytes(32).hex())
-    for key in run.node_dir(node).glob("validator*.key"):
-        shutil.copy(key, folder)
+    for pattern in ("validator*.key", DEV_KEYS_FILE):
+        for key in run.node_dir(node).glob(pattern):
+            shutil.copy(key, folder)
     output, log = folder / "node.out", folder / "node.log"
     output.unlink(missing_ok=True)
     pid = process.spawn(process.node_command(folder / "node.toml"), output, log)

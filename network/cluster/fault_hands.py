@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final
 
 from evmesh.network.cluster import byzantine, companion, links, node_disk, process
-from evmesh.network.cluster.fault_board import ActiveFault, Board, change_board
+from evmesh.network.cluster.fault_board import ActiveFault, Board, change_board, read_board
 from evmesh.network.cluster.process import ProcessRecord, send_signal
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.cluster.supervisor import restart_node
@@ -193,7 +193,7 @@ def restart(run: RunDirectory, node: str) -> ProcessRecord:
 
 
 def kill_between_effects(run: RunDirectory, node: str, effects: int) -> None:
-    """Start a node that kills itself after so many effects of its engine, and wait until it has."""
+    """Start a node that kills itself after so many effects of its engine."""
     stop(run, node)
     note(run, FaultAction(0, "kill-between-effects", (node,), {"effects": effects}))
     with contextlib.suppress(Failure):  # it may die before it is ready
@@ -268,6 +268,7 @@ def lose_disk(run: RunDirectory, node: str) -> None:
 
 def tear_log(run: RunDirectory, node: str) -> None:
     """Kill a node and write an incomplete record to its consensus log. Raises Failure."""
+    node_disk.check_has_log(run, node)
     stop(run, node, hard=True)
     node_disk.tear_log(run, node)
 
@@ -282,9 +283,16 @@ def begin_lie(run: RunDirectory, fault: FaultAction, twin_peers: Iterable[str] =
     """
     node = fault.targets[0]
     byzantine.stop_twin(run, node)
+    was_liar = any(read_board(run.path).on_node(node, lie) for lie in LIES if lie not in byzantine.BY_PROCESS)
     note(run, fault, LIES)
     if fault.kind == "twins":
-        byzantine.start_twin(run, node, tuple(twin_peers))
+        if was_liar:  # else it would go on with a lie that the board does not show
+            restart(run, node)
+        try:
+            byzantine.start_twin(run, node, tuple(twin_peers))
+        except Failure:
+            end_lies(run, node)
+            raise
         return
     stop(run, node, hard=fault.kind == "amnesia")
     if fault.kind == "amnesia":

@@ -16,6 +16,7 @@ from evmesh.network.patience import patient
 from evmesh.node.runtime.platform import limits
 from evmesh.node.storage import schema
 from evmesh.node.storage.database import Batch, Database, DatabaseLocked
+from evmesh.node.types.engines import ENGINES
 
 LOCK_SECONDS: Final = 5.0
 TORN_RECORD: Final = (1000).to_bytes(4, "big") + b"the power went while this was being writt"
@@ -27,6 +28,16 @@ def lose_disk(run: RunDirectory, node: str) -> None:
     shutil.rmtree(run.database_dir(node), ignore_errors=True)
 
 
+def check_has_log(run: RunDirectory, node: str) -> None:
+    """Raises Failure for a node that signs no votes."""
+    if run.node(node).validator is None or ENGINES[run.network().engine].alone:
+        raise _no_log(node)
+
+
+def _no_log(node: str) -> Failure:
+    return Failure(f"{node} has no consensus log", "choose a validator of a network with engine bft or pos")
+
+
 def tear_log(run: RunDirectory, node: str) -> int:
     """Add an incomplete record to the consensus log of a stopped validator. Returns its sequence number.
 
@@ -36,7 +47,7 @@ def tear_log(run: RunDirectory, node: str) -> int:
     with _open(run, node) as database:
         last = _last_record(database)
         if last is None:
-            raise Failure(f"{node} has no consensus log", "use a validator that has voted")
+            raise _no_log(node)
         batch = Batch()
         batch.put(schema.consensus_log(last + 1), TORN_RECORD)
         database.write(batch, durable=True)
@@ -110,8 +121,7 @@ def _open(run: RunDirectory, node: str) -> closing[Database]:
 
 
 def _last_record(database: Database) -> int | None:
-    """The sequence number of the last record. Ignores the first one, which only identifies the log."""
+    """The sequence number of the last record, or None if there is no log."""
     for key, _ in database.iterate(schema.CONSENSUS_LOG, reverse=True):
-        sequence = int.from_bytes(key[len(schema.CONSENSUS_LOG) :], "big")
-        return sequence or None
+        return int.from_bytes(key[len(schema.CONSENSUS_LOG) :], "big")
     return None

@@ -47,6 +47,7 @@ from evmesh.node.primitives.frozen import frozen
 
 FORMAT: Final = 1
 REMOTE_FOLDER: Final = "remote"
+DEV_KEYS_FILE: Final = "dev.keys"
 PAGE_HOST: Final = "127.0.0.1"
 """The page can cause faults, so it only listens on this machine, even if the nodes listen elsewhere."""
 

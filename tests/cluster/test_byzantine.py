@@ -3,7 +3,11 @@
 import json
 import signal
 
+import psutil
+
+from evmesh.network.cluster.byzantine import LIAR
 from evmesh.network.cluster.readiness import wait_height
+from evmesh.network.cluster.run_directory import RunDirectory
 
 FREE = ("--port", "0", "--p2p-port", "0", "--block-time", "0.25")
 
@@ -56,3 +60,10 @@ def test_twins_of_two_make_a_fork_and_up_ends_with_code_3(shell):
     assert code == 3
     nodes = json.loads(out[: out.index("\n}") + 2])["nodes"]
     assert [node["state"] for node in nodes] == ["stopped"] * 4
+
+
+def test_twins_end_an_earlier_lie(own_cluster):
+    own_cluster.json("byz", "n2", "silent")
+    own_cluster.json("byz", "n2", "twins", "--wait", "0")
+    own_cluster.json("byz", "n2", "honest")
+    assert LIAR not in " ".join(psutil.Process(RunDirectory(own_cluster.run_dir).record("n2").pid).cmdline())

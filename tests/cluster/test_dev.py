@@ -2,8 +2,11 @@
 
 from pathlib import Path
 
+from evmesh.network.client import NodeClient
+from evmesh.network.cluster.byzantine import twin_record
 from evmesh.network.cluster.observer import compare
 from evmesh.network.cluster.readiness import wait_until
+from evmesh.network.cluster.run_directory import RunDirectory
 
 SOMEBODY = "0x" + "ab" * 20
 OTHER = "0x" + "cd" * 20
@@ -107,3 +110,14 @@ def test_a_failed_call_shows_its_contracts_functions_and_lines(shell):
     finally:
         cluster.close()
         shell.run("down", cluster.name, "--remove", "--timeout", "3")
+
+
+def test_a_node_of_a_development_network_can_have_a_twin(shell):
+    cluster = shell.up("--dev", "--no-page", block_time=None)
+    assert cluster.json("byz", "n3", "twins", "--wait", "0")["lying"] == ["n3"]
+    twin = NodeClient(f"http://127.0.0.1:{twin_record(RunDirectory(cluster.run_dir), 'n3').http_port}")
+    cluster.clients[0].call("anvil_setBalance", SOMEBODY, "0x7")
+    wait_until(lambda: twin.call("eth_getBalance", SOMEBODY, "latest") == "0x7", 30, "the twin has the cheat")
+    twin.close()
+    cluster.close()
+    shell.json("down", cluster.name, "--remove")
