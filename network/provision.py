@@ -73,7 +73,7 @@ def choose_places(manifest: Manifest) -> tuple[dict[str, Place], str]:
 
     Raises Busy, which names all ports that are in use, and by which process. Requested ports are never replaced by
     others. The default ports are only replaced if another evmesh network uses them. So two networks can run at once,
-    but users learn of any other program on port 8545.
+    but users learn of any other program on port 8545. With port 0, free p2p ports replace default ones that are in use.
     """
     names = manifest.node_names()
     ports.check_host(manifest.host)
@@ -103,17 +103,23 @@ def _choose(manifest: Manifest, key: str, flag: str, taken: set[int] | None = No
     def block(start: int) -> list[int]:
         return [port or start + index for index, port in enumerate(fixed)]
 
-    if base == 0:
+    def any_free() -> list[int]:
         avoided = (taken or set()) | {port for port in fixed if port}
         free = iter(ports.pick_free(manifest.host, manifest.nodes, avoided))
-        return [port or next(free) for port in fixed], "", []
+        return [port or next(free) for port in fixed]
+
+    if base == 0:
+        return any_free(), "", []
     wanted = block(base)
     if len(set(wanted) | (taken or set())) != len(wanted) + len(taken or ()):
         raise BadInput(f"two nodes would share a port: {wanted}", f"choose another {flag}")
     leftovers.clear_ports(manifest.host, wanted)
+    requested = key in manifest.given or any(fixed)
+    if manifest.port == 0 and not requested and not ports.claim(manifest.host, wanted):
+        return any_free(), f"{flag} {base} is in use, using free ports", []
     busy = [port for port in wanted if not ports.is_free(manifest.host, port)]
     owner = port_holders.network_at(busy[0]) if busy else None
-    if owner is None or key in manifest.given or any(fixed):
+    if owner is None or requested:
         return wanted, "", busy
     for start in range(base + _SHIFT, min(base + 40 * _SHIFT, 65_000), _SHIFT):
         if all(ports.is_free(manifest.host, port) for port in block(start)):

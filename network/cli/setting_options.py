@@ -20,7 +20,7 @@ _OPTIONS: Final[dict[str, dict[str, Any]]] = {
     "block-time": {"type": float, "help": "Seconds between blocks (default 1)."},
     "name": {"help": "Name of the network (default: two random words)."},
     "port": {"type": int, "help": "JSON-RPC of node i: port + i (default 8545; 0: free)."},
-    "p2p-port": {"type": int, "help": "Peers of node i: port + i (default 30303)."},
+    "p2p-port": {"type": int, "help": "Peers of node i: port + i (default 30303; 0: free)."},
     "page-port": {"type": int, "help": "The cluster page (default 8600; 0: free)."},
     "no-page": {"is_flag": True, "help": "Do not start the cluster page."},
     "chain-id": {"type": int, "help": "Chain id (default 31337)."},

@@ -6,7 +6,7 @@ import contextlib
 import random
 import socket
 import time
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from itertools import chain, islice
 from pathlib import Path
 from typing import Final
@@ -100,6 +100,22 @@ def pick_free(host: str, count: int, taken: Collection[int] = ()) -> list[int]:
     return list(chosen)
 
 
+def claim(host: str, wanted: Sequence[int]) -> bool:
+    """Whether the ports are free and no other start has claimed them. The claim lasts as long as this process.
+
+    It is a UDP socket on the first port, which keeps no TCP server from listening. ``_reserve`` would not do: it would
+    refuse the ports of a network that has just stopped.
+    """
+    marker = _socket(host, socket.SOCK_DGRAM)
+    with contextlib.suppress(OSError):
+        marker.bind((host, wanted[0]))
+        if all(is_free(host, port) for port in wanted):
+            marker.detach()
+            return True
+    marker.close()
+    return False
+
+
 def _reserve(host: str, port: int) -> bool:
     """Make ``pick_free`` avoid a port for about a minute, in all processes. False if the port is not free.
 
@@ -121,5 +137,5 @@ def _reserve(host: str, port: int) -> bool:
     return True
 
 
-def _socket(host: str) -> socket.socket:
-    return socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_STREAM)
+def _socket(host: str, kind: socket.SocketKind = socket.SOCK_STREAM) -> socket.socket:
+    return socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, kind)

@@ -210,6 +210,16 @@ def test_two_networks_on_default_ports(shell):
         shell.json("down", network["name"], "--remove")
 
 
+@pytest.mark.usefixtures("default_ports")
+def test_networks_with_port_0_start_at_the_same_time(shell):
+    names = ["first", "second", "third"]
+    starts = [shell.start("up", "-d", "--port", "0", "--nodes", "2", "--no-page", "--name", name) for name in names]
+    errors = [start.communicate()[1] for start in starts]
+    for name in names:
+        shell.run("down", name, "--remove")
+    assert [start.returncode for start in starts] == [0, 0, 0], errors
+
+
 def test_one_node_alone(shell):
     alone = shell.up("--nodes", "1", "--consensus", "instant", "--name", "alone", "--no-page")
     assert alone.started["page"] is None

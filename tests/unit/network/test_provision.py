@@ -216,6 +216,23 @@ def test_default_ports_give_way_to_another_network_only(make_run):
     assert "test-run" in note
 
 
+def test_with_port_0_the_default_p2p_ports_go_to_the_first_start_only():
+    (default,) = ports.pick_free("127.0.0.1", 1)
+    manifest = Manifest(nodes=1, port=0, p2p_port=default)
+    first, second = (provision.choose_places(manifest)[0]["n0"].p2p_port for _ in range(2))
+    assert first == default != second
+    requested = manifest.with_values({"p2p_port": default}, "test")
+    assert provision.choose_places(requested)[0]["n0"].p2p_port == default
+
+
+def test_with_port_0_another_program_may_have_the_default_p2p_ports():
+    with socket.create_server(("127.0.0.1", 0)) as holder:
+        default = holder.getsockname()[1]
+        places, note = provision.choose_places(Manifest(nodes=1, port=0, p2p_port=default))
+    assert places["n0"].p2p_port != default
+    assert f"--p2p-port {default} is in use" in note
+
+
 def test_the_page_takes_the_next_port_unless_one_was_named():
     with socket.socket() as holder:
         holder.bind(("127.0.0.1", 0))
