@@ -20,10 +20,12 @@ def named(run: RunDirectory, node: str, kind: str) -> str:
     """The full name of a lie, or ``honest``. Raises BadInput if this node cannot tell it."""
     entry = run.node(node)
     name = lie_named(kind, HONEST)
+    if name == HONEST:  # a plan can make any node lie
+        return name
     if entry.validator is None:
         raise BadInput(f"{node} is not a validator, so it signs no messages", "choose another node")
     engine = ENGINES[run.network().engine]
-    if name not in (HONEST, *lies_under(engine)):
+    if name not in lies_under(engine):
         raise BadInput("only engine pos has surround votes", "start one with: evmesh up --consensus pos")
     if engine.alone:
         raise BadInput("a single node cannot lie to others", "start more: evmesh up --nodes 4")

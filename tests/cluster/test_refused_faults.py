@@ -62,3 +62,10 @@ def test_a_twin_that_does_not_start_is_no_fault(development, tmp_path):
     plan = tmp_path / "plan.toml"
     plan.write_text('[[faults]]\nat_ms = 0\nkind = "twins"\ntargets = ["n1"]\n')
     assert "n1 is no validator" in refused(development, "inject", str(plan), "--leave")
+
+
+def test_a_follower_that_a_plan_has_left_lying_can_be_made_honest(development, tmp_path):
+    plan = tmp_path / "plan.toml"
+    plan.write_text('[[faults]]\nat_ms = 0\nkind = "stale-replay"\ntargets = ["n1"]\n')
+    development.json("inject", str(plan), "--leave")
+    assert development.json("byz", "n1", "honest")["lying"] == []
