@@ -164,6 +164,14 @@ def test_in_and_out_again(made, tmp_path, capsys) -> None:
     assert (code, "0 to 8" in err, (tmp_path / "new.rlp").exists()) == (2, True, False)
 
 
+def test_a_chain_without_blocks_has_nothing_to_export(made, tmp_path, capsys) -> None:
+    node, first = tmp_path / "n0", tmp_path / "first.rlp"
+    first.write_bytes(genesis_from_json(GENESIS).block().encode())
+    assert call(capsys, "import", "--genesis", made[0] / "genesis.json", first, "--datadir", node)[0] == 0
+    code, _, err = call(capsys, "export", tmp_path / "out.rlp", "--datadir", node)
+    assert (code, "only its genesis block" in err) == (2, True), err
+
+
 def test_a_mined_chain_whose_forks_all_stand_in_block_0(tmp_path, capsys) -> None:
     """Its file says nothing of a Merge; storage without 0x is hex; the same file again finds the same chain."""
     forks = dict.fromkeys(("homestead", "eip150", "eip155", "eip158", "byzantium"), 0)
