@@ -64,7 +64,8 @@ def transfer_to(token, number):
 def test_a_key_stays_in_one_file(shell, origin, tmp_path):
     with Relay(origin[0].url) as relay:
         flags = ("--fork-url", relay.url, "--fork-header", f"X-Key: {KEY}", "--fork-retries", "0", "--dev")
-        cluster = shell.up(*flags, "--name", "secret", "--page-port", "0")
+        # the user's cache may know block 1 from an earlier relay with the same port
+        cluster = shell.up(*flags, "--no-fork-cache", "--name", "secret", "--page-port", "0")
         texts = {"up": str(cluster.started)}
         try:
             run = RunDirectory(cluster.run_dir)

@@ -89,7 +89,7 @@ def test_a_block_from_before_a_reset_is_replayed_on_its_own_pinned_block(start_n
     origin.wait_included(origin.send(value=1))
     without_token = origin[0].block_number()
     token = origin.deploy("DemoToken", 1000)
-    net = start_network(nodes=1, fork_url=origin[0].url, dev=True)
+    net = start_network(nodes=1, fork_url=origin[0].url, fork_cache=False, dev=True)
     copy = Contract(net, token.address, load_artifact("DemoToken"))
     receipt = net.wait_included(copy.send("transfer", origin.accounts[1].address, 5))
     raw = net[0].rpc("debug_getRawBlock", receipt["blockNumber"])
