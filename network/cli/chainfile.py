@@ -177,7 +177,7 @@ def export(datadir: Path, force: bool, file: Path, first: int, last: int | None,
         with _opened(datadir, _genesis_of_network(datadir)) as chain:
             head = chain.head.number
             end = head if last is None else last
-            if first > head == 0:
+            if head == 0 and first > 0:
                 raise BadInput("nothing to export: the chain has only its genesis block", "make a block first")
             if not first <= end <= head:
                 raise BadInput(f"blocks {first} to {end}: the chain here has 0 to {head}")

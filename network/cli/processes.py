@@ -16,7 +16,6 @@ from evmesh.network.cluster.process import ProcessRecord
 from evmesh.network.cluster.readiness import wait_height
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import BadInput, nearest
-from evmesh.network.manifest import check_sync
 from evmesh.node.config import SYNC_MODES
 
 
@@ -107,7 +106,7 @@ def restart(
     if mutate is not None and not _mutated(run, node, mutate, out):
         return
     if sync is not None:
-        _check_sync(run, node, sync)
+        _check_sync_option(run, node, sync)
     if lose_disk and tear_log:
         raise BadInput("--lose-disk and --tear-log exclude each other", "a lost disk has no log")
     if lose_disk:
@@ -139,8 +138,10 @@ def restart(
     out.document({"node": node, "pid": record.pid, "synced_blocks": synced, "head": head, "seconds": round(took, 3)})
 
 
-def _check_sync(run: RunDirectory, node: str, sync: str) -> None:
-    """Raises BadInput. The node keeps the setting, so a wrong one would keep the network from starting again."""
+def _check_sync_option(run: RunDirectory, node: str, sync: str) -> None:
+    """Raises BadInput. ``restart`` stores the mode in node.toml, and with a wrong one the network cannot be resumed."""
+    from evmesh.network.manifest import check_sync  # not at the top: kill, pause and resume do not need it
+
     if sync not in SYNC_MODES:
         raise BadInput(f"--sync: {sync!r} is not one of {', '.join(SYNC_MODES)}", f"evmesh restart {node} --sync fast")
     network = run.network()

@@ -101,8 +101,8 @@ def _cause(reports: Reports, name: str, viewers: Sequence[str]) -> Cause:
         why = f"its execution client at {client['url']} {client['problem']}"
         return cause(why, remedy=remedy if client.get("refuses") else _CLIENT)
     if report.consensus.get("refusedDecision"):
-        what = "decision #" if reports.on_demand else "#"
-        why = f"finds {what}{report.consensus['height']} invalid, which the others have decided, and cannot go on"
+        what = "decision" if reports.on_demand else "block"
+        why = f"cannot go on: it finds {what} #{report.consensus['height']} invalid, but a quorum has voted for it"
         return cause(why, remedy=f"evmesh bisect {other} {name}")
     lost = board.on_node(name, "lost-disk")
     if report.consensus.get("watchOnly") or (lost is not None and _is_silent(reports, report, lost)):

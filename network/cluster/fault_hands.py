@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final
 
 from evmesh.network.cluster import byzantine, companion, links, node_disk, process
-from evmesh.network.cluster.fault_board import ActiveFault, Board, change_board, read_board
+from evmesh.network.cluster.fault_board import ActiveFault, Board, change_board
 from evmesh.network.cluster.process import ProcessRecord, send_signal
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.cluster.supervisor import restart_node
@@ -282,18 +282,17 @@ def begin_lie(run: RunDirectory, fault: FaultAction, twin_peers: Iterable[str] =
     Raises Failure.
     """
     node = fault.targets[0]
-    byzantine.stop_twin(run, node)
-    was_liar = any(read_board(run.path).on_node(node, lie) for lie in LIES if lie not in byzantine.BY_PROCESS)
-    note(run, fault, LIES)
     if fault.kind == "twins":
-        if was_liar:  # else it would go on with a lie that the board does not show
-            restart(run, node)
+        end_lies(run, node)  # the node's process stays, so it would go on with an earlier lie
+        note(run, fault)
         try:
             byzantine.start_twin(run, node, tuple(twin_peers))
         except Failure:
             end_lies(run, node)
             raise
         return
+    byzantine.stop_twin(run, node)
+    note(run, fault, LIES)
     stop(run, node, hard=fault.kind == "amnesia")
     if fault.kind == "amnesia":
         node_disk.forget_votes(run, node)

@@ -20,7 +20,7 @@ def named(run: RunDirectory, node: str, kind: str) -> str:
     """The full name of a lie, or ``honest``. Raises BadInput if this node cannot tell it."""
     entry = run.node(node)
     name = lie_named(kind, HONEST)
-    if name == HONEST:  # a plan can make any node lie
+    if name == HONEST:  # also for a follower, because evmesh inject can make one lie
         return name
     if entry.validator is None:
         raise BadInput(f"{node} is not a validator, so it signs no messages", "choose another node")

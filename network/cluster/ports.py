@@ -101,16 +101,16 @@ def pick_free(host: str, count: int, taken: Collection[int] = ()) -> list[int]:
 
 
 def claim(host: str, wanted: Sequence[int]) -> bool:
-    """Whether the ports are free and no other start has claimed them. The claim lasts as long as this process.
+    """Claim the ports until this process ends. False if one is in use, or if somebody has already claimed them.
 
-    It is a UDP socket on the first port, which keeps no TCP server from listening. ``_reserve`` would not do: it would
-    refuse the ports of a network that has just stopped.
+    The claim is a UDP socket on the first port, so the nodes can still listen there with TCP. Unlike ``_reserve``, this
+    also works for the ports of a network that has just stopped.
     """
     marker = _socket(host, socket.SOCK_DGRAM)
     with contextlib.suppress(OSError):
         marker.bind((host, wanted[0]))
         if all(is_free(host, port) for port in wanted):
-            marker.detach()
+            marker.detach()  # leaves the socket open
             return True
     marker.close()
     return False
