@@ -145,7 +145,8 @@ def _encode_one(kind: AbiType, value: Any) -> bytes:
             raise AbiError(f"{value!r} is not a bool")
         return int(value).to_bytes(32, "big")
     if kind.kind == "address":
-        address = parse_address(value) if isinstance(value, str) else value
+        address = getattr(value, "address", value)  # an account or a contract stands for its address
+        address = parse_address(address) if isinstance(address, str) else address
         if not isinstance(address, bytes) or len(address) != 20:
             raise AbiError(f"{value!r} is not an address")
         return address.rjust(32, b"\x00")

@@ -20,6 +20,7 @@ from evmesh.node.primitives.hexadecimal import to_data, to_quantity
 
 RESPONSE_BYTES_MAX: Final = 128 * 1024 * 1024
 TIMEOUT_SECONDS: Final = 30.0
+TAGS: Final = ("latest", "safe", "finalized", "earliest", "pending")
 
 
 class NodeUnreachable(Failure):
@@ -156,7 +157,7 @@ class NodeClient:
         return answer["result"]
 
     def _post(self, body: Any) -> Any:
-        _, content = self._exchange("POST", self._path, json.dumps(body).encode())
+        _, content = self._exchange("POST", self._path, _JSON.encode(body).encode())
         try:
             return json.loads(content)
         except ValueError:
@@ -219,6 +220,17 @@ def call_request(
     if gas is not None:
         request["gas"] = to_quantity(gas)
     return request
+
+
+def _as_hex(value: object) -> str:
+    if not isinstance(value, bytes | bytearray):
+        raise BadInput(
+            f"JSON-RPC cannot carry a {type(value).__name__}", "give text, a number, bytes, a list or a dict"
+        )
+    return to_data(bytes(value))
+
+
+_JSON: Final = json.JSONEncoder(default=_as_hex)
 
 
 def _request(method: str, parameters: Sequence[Any], identity: int = 1) -> dict[str, Any]:

@@ -33,6 +33,8 @@ class Failure(Exception):
         self.log = tuple(log)
         self.hint = hint
         self.facts = facts
+        if hint:
+            self.add_note(visible(hint))  # tracebacks print it below the message
 
 
 class BadInput(Failure):

@@ -44,11 +44,19 @@ with Network(nodes=4) as net:
     assert net.same_state() and counter.read("number", node=0) == 1
 ```
 
-Methods that wait raise `TimedOut` after {wait:g} s (`net.wait_seconds`), or after their parameter `seconds`. A node can
-be given as its number, its name or the object (`2`, `"n2"`, `net[2]`), and an account as its number, its address (20
-bytes) or the object. `net.nodes`, `net.accounts` and `net.chain_id` have their values. Errors are instances of
-`evmesh.network.failures.Failure` (invalid arguments: `BadInput`), and say what to do. The end of the block stops all
-nodes, and raises `Disagreement` if they have broken [a rule of the network](FAULTS.md#the-judge).
+`net.nodes`, `net.accounts` and `net.chain_id` describe the network. Methods that wait raise `TimedOut` after {wait:g} s
+(`net.wait_seconds`), or after their parameter `seconds`. Errors are instances of `evmesh.network.failures.Failure`
+(invalid arguments: `BadInput`); their `hint` says what to do. The end of the block stops all nodes, and raises
+`Disagreement` if they have broken [a rule of the network](FAULTS.md#the-judge).
+
+| for | give |
+|---|---|
+| a node | its number, its name or the object: `2`, `"n2"`, `net[2]` |
+| several nodes | a list of them, or just one |
+| an account | its number (not as the argument of a contract's function), its address, or the object |
+| a contract | its address, or the object. Objects of web3.py work, too |
+| an address, a hash, data | bytes, or hex with `0x` |
+| an amount | wei, or text with a unit: `10**18`, `1e18`, `"1eth"` |
 
 ## Starting a network
 

@@ -20,7 +20,7 @@ in this process in virtual time, determined by ``seed``.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, Final, TypeVar
@@ -141,6 +141,9 @@ class AsyncNet(_Awaited):
 
     def __len__(self) -> int:
         return len(self._inner)
+
+    def __iter__(self) -> Iterator[Node]:
+        return (self[index] for index in range(len(self)))
 
     def __getitem__(self, which: Node | int | str) -> Node:
         node: Node = self._inner[which]

@@ -26,7 +26,7 @@ from evmesh.network.cli.on_network import on_network
 from evmesh.network.cli.output import Output, shorten, shown
 from evmesh.network.cli.resolve import FunctionCall, function_call
 from evmesh.network.cli.transactions import Desk, Order, parse_data, value_text
-from evmesh.network.client import NodeClient, RpcError, block_tag
+from evmesh.network.client import TAGS, NodeClient, RpcError, block_tag
 from evmesh.network.cluster.observer import Comparison, clients_of, compare
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import BadInput, Disagreement
@@ -269,8 +269,8 @@ def _values(wanted: FunctionCall, data: bytes) -> list[Any]:
 
 def parse_block(text: str) -> int | str:
     """Parse a block number or tag. Raises BadInput."""
-    if text in ("latest", "safe", "finalized", "earliest", "pending"):
+    if text in TAGS:
         return text
     if text.isascii() and text.isdigit() and len(text) < 20:
         return int(text)
-    raise BadInput(f"{text!r} is no block", "a number, or latest, safe, finalized, earliest, pending")
+    raise BadInput(f"{text!r} is no block", f"a number, or {', '.join(TAGS)}")

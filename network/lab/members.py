@@ -7,7 +7,8 @@ from typing import Any
 
 from evmesh.network.accounts import Account
 from evmesh.network.client import NodeClient
-from evmesh.network.failures import BadInput, Failure
+from evmesh.network.failures import Failure
+from evmesh.network.lab.arguments import Who, address_of, block_of
 from evmesh.network.lab.web3_door import web3_of
 
 
@@ -48,26 +49,16 @@ class Node:
 
     def block_number(self, tag: str = "latest") -> int:
         """The number of its latest, safe or finalized block."""
-        return self.client.block_number(tag)
+        return self.client.block_number(block_of(tag))
 
     def block(self, number: int | str = "latest") -> dict[str, Any]:
         """A block in JSON-RPC's format, with the hashes of its transactions."""
-        return self.client.block(number)
+        return self.client.block(block_of(number))
 
-    def balance(self, account: Account | int | bytes, tag: int | str = "latest") -> int:
+    def balance(self, account: Who, tag: int | str = "latest") -> int:
         """The balance in wei of an address, or of a funded account by its number."""
-        return self.client.balance(address_of(account, self._accounts), tag)
+        return self.client.balance(address_of(account, self._accounts), block_of(tag))
 
-    def nonce(self, account: Account | int | bytes, tag: str = "latest") -> int:
+    def nonce(self, account: Who, tag: str = "latest") -> int:
         """The next nonce of an account."""
-        return self.client.nonce(address_of(account, self._accounts), tag)
-
-
-def address_of(account: Account | int | bytes, accounts: Sequence[Account]) -> bytes:
-    """The address (20 bytes) of an account. Raises BadInput."""
-    if isinstance(account, int):
-        try:
-            account = accounts[account]
-        except IndexError:
-            raise BadInput(f"there is no account {account}", f"there are {len(accounts)} funded ones") from None
-    return account if isinstance(account, bytes) else account.address
+        return self.client.nonce(address_of(account, self._accounts), block_of(tag))

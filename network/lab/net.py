@@ -6,12 +6,12 @@ The subclasses cause faults and let time pass. Everything else is here and uses 
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from typing import Any, Self
 
 from evmesh.network.accounts import Account, checksum_address
-from evmesh.network.client import Ask, NodeClient, RpcError, ask_all
+from evmesh.network.client import Ask, RpcError, ask_all
 from evmesh.network.cluster.diagnosis import why
 from evmesh.network.cluster.fault_words import action
 from evmesh.network.cluster.observer import Comparison, compare
@@ -21,16 +21,18 @@ from evmesh.network.failures import BadInput, Failure, TimedOut
 from evmesh.network.faults.kinds import KINDS, Value, lie_named
 from evmesh.network.faults.link_faults import partitions
 from evmesh.network.faults.vocabulary import FaultAction
-from evmesh.network.lab.members import Node, address_of
-from evmesh.network.load.contracts import Artifact, find_function, functions_of, load_artifact
+from evmesh.network.lab import arguments as given
+from evmesh.network.lab.arguments import Amount, AnyArtifact, Who
+from evmesh.network.lab.members import Node
+from evmesh.network.load.contracts import Artifact, find_function, functions_of
 from evmesh.network.page.decoding import Contracts
 from evmesh.network.wallet import build, estimate_gas, reverted, suggest_fees
 from evmesh.node.primitives.scalars import Address
 
 Which = Node | int | str
 """A node, its number or its name."""
-Who = Account | int | bytes
-"""A funded account, its number, or an address."""
+Some = Iterable[Which] | Which
+"""Several nodes, or one."""
 
 
 class Net(ABC):
@@ -69,6 +71,14 @@ class Net(ABC):
 
     def __len__(self) -> int:
         return len(self.nodes)
+
+    def __iter__(self) -> Iterator[Node]:
+        return iter(self.nodes)
+
+    def _group(self, nodes: Some) -> tuple[Node, ...]:
+        if isinstance(nodes, str) or not isinstance(nodes, Iterable):
+            return (self[nodes],)
+        return tuple(self[node] for node in nodes)
 
     # ---- implemented by subclasses
 
@@ -163,12 +173,12 @@ class Net(ABC):
 
     # ---- faults
 
-    def split(self, *groups: Iterable[Which]) -> tuple[tuple[Node, ...], ...]:
+    def split(self, *groups: Some) -> tuple[tuple[Node, ...], ...]:
         """Cut all connections between the groups. Nodes in no group are another group. Returns all groups.
 
         Replaces an earlier split. Raises BadInput.
         """
-        sides = [tuple(self[node] for node in group) for group in groups]
+        sides = [self._group(group) for group in groups]
         named = [node.name for side in sides for node in side]
         if len(dict.fromkeys(named)) != len(named):
             raise BadInput(f"a node is in two groups: {', '.join(named)}")
@@ -216,19 +226,24 @@ class Net(ABC):
         """A funded account. Raises BadInput."""
         if isinstance(who, Account):
             return who
-        if isinstance(who, int) and 0 <= who < len(self.accounts):
-            return self.accounts[who]
-        for account in self.accounts:
-            if account.address == who:
-                return account
-        raise BadInput(f"{who!r} is not one of the {len(self.accounts)} funded accounts")
+        if isinstance(who, int):
+            if 0 <= who < len(self.accounts):
+                return self.accounts[who]
+            shown = str(who)
+        else:
+            address = given.address_of(who, self.accounts)
+            for account in self.accounts:
+                if account.address == address:
+                    return account
+            shown = checksum_address(address)
+        raise BadInput(f"{shown} is not one of the {len(self.accounts)} funded accounts")
 
     def send(
         self,
         sender: Who = 0,
         to: Who | None = 1,
-        value: int = 0,
-        data: bytes = b"",
+        value: Amount = 0,
+        data: bytes | str = b"",
         *,
         node: Which | None = None,
         nonce: int | None = None,
@@ -240,15 +255,16 @@ class Net(ABC):
         Raises Failure with the reason of a revert, or RpcError if the node rejects it.
         """
         account, client = self.account(sender), self._node(node).client
-        target = None if to is None else Address(address_of(to, self.accounts))
-        limit = gas or estimate_gas(client, account, target, value, data, abi)
-        position = client.nonce(account.address) if nonce is None else nonce
-        signed = build(account, self.chain_id, position, suggest_fees(client), limit, target, value, data)
+        target = None if to is None else given.address_of(to, self.accounts)
+        wei, content = given.wei_of(value), given.data_of(data)
+        limit = given.whole_number("gas", gas) if gas else estimate_gas(client, account, target, wei, content, abi)
+        position = client.nonce(account.address) if nonce is None else given.whole_number("nonce", nonce)
+        signed = build(account, self.chain_id, position, suggest_fees(client), limit, target, wei, content)
         return client.send_raw(signed.encode())
 
-    def deploy(self, artifact: str | Artifact, *arguments: Any, sender: Who = 0, node: Which | None = None) -> Contract:
-        """Deploy a bundled contract by name, an artifact file, or an artifact. Waits until it is in a block."""
-        compiled = load_artifact(artifact) if isinstance(artifact, str) else artifact
+    def deploy(self, artifact: AnyArtifact, *arguments: Any, sender: Who = 0, node: Which | None = None) -> Contract:
+        """Deploy a bundled contract by name, an artifact file, or its JSON. Waits until it is in a block."""
+        compiled = given.artifact_of(artifact)
         sent = self.send(sender, None, 0, compiled.creation_data(arguments), node=node, abi=compiled.abi)
         receipt = self.wait_included(sent, node=node)
         address = str(receipt["contractAddress"])
@@ -258,22 +274,18 @@ class Net(ABC):
         return Contract(self, Address(bytes.fromhex(address[2:])), compiled)
 
     def _node(self, which: Which | None) -> Node:
-        if which is not None:
-            return self[which]
-        running = self.running
-        if not running:
-            raise Failure("no node runs", "start one with restart()")
-        return running[0]
+        return self._chosen(None)[0] if which is None else self[which]
 
     # ---- waiting
 
     def wait_included(
-        self, transaction_hash: str, node: Which | None = None, seconds: float | None = None
+        self, transaction_hash: str | bytes, node: Which | None = None, seconds: float | None = None
     ) -> dict[str, Any]:
         """Wait until the node has the transaction in a block, and return the receipt.
 
         Raises TimedOut, or Failure if it failed.
         """
+        transaction_hash = given.hash_of(transaction_hash)
         client = self._node(node).client
         found: list[dict[str, Any]] = []
 
@@ -290,7 +302,7 @@ class Net(ABC):
         return receipt
 
     def wait_height(
-        self, number: int, nodes: Iterable[Which] | None = None, tag: str = "latest", seconds: float | None = None
+        self, number: int, nodes: Some | None = None, tag: str = "latest", seconds: float | None = None
     ) -> None:
         """Wait until the nodes (default: all running ones) have a latest (or finalized) block of this height."""
         chosen = self._chosen(nodes)
@@ -301,7 +313,7 @@ class Net(ABC):
 
         self.wait_until(reached, seconds, f"{tag} block {number} on {names}")
 
-    def wait_blocks(self, count: int, nodes: Iterable[Which] | None = None, seconds: float | None = None) -> int:
+    def wait_blocks(self, count: int, nodes: Some | None = None, seconds: float | None = None) -> int:
         """Wait for ``count`` blocks after the present highest head. Returns the number of the last one."""
         chosen = self._chosen(nodes)
         target = max(node.block_number() for node in chosen) + count
@@ -309,39 +321,38 @@ class Net(ABC):
         return target
 
     def wait_finalized(
-        self, what: int | str | None = None, nodes: Iterable[Which] | None = None, seconds: float | None = None
+        self, what: int | str | bytes | None = None, nodes: Some | None = None, seconds: float | None = None
     ) -> int:
         """Wait until a block (by number), a transaction (by hash) or the present head is final on the nodes.
 
         The default is all running nodes. Returns the number of the block. Raises TimedOut.
         """
         chosen = self._chosen(nodes)
-        if isinstance(what, str):
-            self.wait_included(what, chosen[0], seconds)
+        if what is None or isinstance(what, int):
+            number = max(node.block_number() for node in chosen) if what is None else what
+            self.wait_height(number, chosen, "finalized", seconds)
+            return number
+        sent = given.hash_of(what)
+        self.wait_included(sent, chosen[0], seconds)
 
-            def final() -> bool:
-                finalized = min(node.block_number("finalized") for node in chosen)
-                # after that, because the block with it may have been replaced
-                receipt = chosen[0].client.receipt(what)
-                return receipt is not None and int(receipt["blockNumber"], 16) <= finalized
+        def final() -> bool:
+            finalized = min(node.block_number("finalized") for node in chosen)
+            # after that, because the block with it may have been replaced
+            receipt = chosen[0].client.receipt(sent)
+            return receipt is not None and int(receipt["blockNumber"], 16) <= finalized
 
-            self._wait_or_say(final, seconds, f"{what} final on {', '.join(node.name for node in chosen)}", what)
-            receipt = chosen[0].client.receipt(what)
-            assert receipt is not None
-            return int(receipt["blockNumber"], 16)
-        number = max(node.block_number() for node in chosen) if what is None else what
-        self.wait_height(number, chosen, "finalized", seconds)
-        return number
+        self._wait_or_say(final, seconds, f"{sent} final on {', '.join(node.name for node in chosen)}", sent)
+        receipt = chosen[0].client.receipt(sent)
+        assert receipt is not None
+        return int(receipt["blockNumber"], 16)
 
     # ---- agreement
 
-    def compare(self, nodes: Iterable[Which] | None = None, tag: str = "latest") -> Comparison:
+    def compare(self, nodes: Some | None = None, tag: str = "latest") -> Comparison:
         """The block hash and state root of all nodes, at the highest block that all of them have."""
-        return compare([node.client for node in self._chosen(nodes)], [], tag, self._ask)
+        return compare([node.client for node in self._chosen(nodes)], [], given.block_of(tag), self._ask)
 
-    def same_state(
-        self, nodes: Iterable[Which] | None = None, tag: str = "latest", seconds: float | None = None
-    ) -> bool:
+    def same_state(self, nodes: Some | None = None, tag: str = "latest", seconds: float | None = None) -> bool:
         """Whether the nodes reach the same block and state root in this time.
 
         ``seconds=0``: whether they have them now.
@@ -358,8 +369,10 @@ class Net(ABC):
             return False
         return True
 
-    def _chosen(self, nodes: Iterable[Which] | None) -> tuple[Node, ...]:
-        chosen = self.running if nodes is None else tuple(self[node] for node in nodes)
+    def _chosen(self, nodes: Some | None) -> tuple[Node, ...]:
+        chosen = self.running if nodes is None else self._group(nodes)
+        if not chosen and nodes is not None:
+            raise BadInput("the list of nodes is empty", "leave it out for all running nodes")
         if not chosen:
             raise Failure("no node runs", "start one with restart()")
         return chosen
@@ -382,9 +395,9 @@ class Contract:
         Raises Failure for a revert.
         """
         wanted = find_function(functions_of(self.artifact.abi), function, len(arguments), self.artifact.name)
-        client: NodeClient = self._net[node].client if node is not None else self._net.running[0].client
+        client = self._net._node(node).client
         try:
-            data = client.eth_call(self.address, wanted.call_data(arguments), tag)
+            data = client.eth_call(self.address, wanted.call_data(arguments), given.block_of(tag))
         except RpcError as error:
             raise reverted(error, self.artifact.abi) from None
         if not data and wanted.outputs:
@@ -392,7 +405,9 @@ class Contract:
         values = wanted.result(data) if wanted.outputs else []
         return values[0] if len(values) == 1 else values
 
-    def send(self, function: str, *arguments: Any, sender: Who = 0, value: int = 0, node: Which | None = None) -> str:
+    def send(
+        self, function: str, *arguments: Any, sender: Who = 0, value: Amount = 0, node: Which | None = None
+    ) -> str:
         """Call a function in a transaction and return its hash. Raises Failure if it would revert."""
         wanted = find_function(functions_of(self.artifact.abi), function, len(arguments), self.artifact.name)
         data = wanted.call_data(arguments)

@@ -198,8 +198,12 @@ def bundled_names() -> list[str]:
 def bundled(name: str) -> Artifact:
     """A contract that is part of evmesh."""
     text = resources.files("evmesh.network.contracts").joinpath(f"{name}.json").read_text("utf-8")
-    (contract,) = contracts_in(json.loads(text), name)
-    return _artifact(contract, {})
+    return artifact_in(json.loads(text), name)
+
+
+def artifact_in(document: Any, name: str) -> Artifact:
+    """The only contract in a compiler's JSON. ``name`` is for a contract without a name. Raises BadInput."""
+    return _artifact(choose(contracts_in(document, name), "", name), {})
 
 
 def load_artifact(reference: str, libraries: Mapping[str, bytes] | None = None) -> Artifact:
