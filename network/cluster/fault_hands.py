@@ -15,18 +15,17 @@ from typing import Final
 from evmesh.network.cluster import byzantine, companion, links, node_disk, process
 from evmesh.network.cluster.fault_board import ActiveFault, Board, change_board
 from evmesh.network.cluster.process import ProcessRecord, send_signal
+from evmesh.network.cluster.readiness import wait_until
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.cluster.supervisor import restart_node
 from evmesh.network.failures import Failure
-from evmesh.network.faults.kinds import CUTS, KINDS, Group
+from evmesh.network.faults.kinds import CUTS, GONE_WITH_THE_PROCESS, KINDS, Group
 from evmesh.network.faults.link_faults import Link, spoiled_links
 from evmesh.network.faults.steered_clock import CLOCK_FILE, Steering, read_steering, steer
 from evmesh.network.faults.vocabulary import FaultAction
 
 STOP_SECONDS: Final = 10.0
 LIES: Final = tuple(name for name, kind in KINDS.items() if kind.is_byzantine)
-GONE_WITH_THE_PROCESS: Final = ("crash", "kill-between-effects", "pause", "full-disk")
-"""The faults that end when a node is restarted."""
 
 
 def carry_out(run: RunDirectory, board: Board) -> None:
@@ -156,6 +155,8 @@ def pause(run: RunDirectory, node: str) -> ProcessRecord:
     note(run, FaultAction(0, "pause", (node,)))
     if not send_signal(record, signal.SIGSTOP):
         raise Failure(f"{node} has just ended", f"start it with: evmesh restart {node}")
+    # it stops only when it next gets the processor; until then it would count as running
+    wait_until(lambda: record.paused or not record.alive, STOP_SECONDS, f"{node} paused")
     return record
 
 

@@ -46,7 +46,8 @@ def clients_of(network: NetworkFile, timeout_seconds: float = 30.0) -> list[Node
 def states_of(run: RunDirectory) -> dict[str, str]:
     """For each node: running, paused or stopped. A slow node only pauses for moments, so it counts as running."""
     records = run.running()
-    slow = {node for fault in read_board(run.path).faults if fault.kind == "slow-node" for node in fault.action.targets}
+    board = read_board(run.path)
+    slow = [name for name in records if board.on_node(name, "slow-node") and not board.on_node(name, "pause")]
     return {
         name: "stopped" if name not in records else "paused" if name not in slow and records[name].paused else "running"
         for name in run.node_names()

@@ -22,6 +22,8 @@ BUG_FILE: Final = "evm-bug"
 """A file next to a node's node.toml with the name of the seeded bug of its EVM (evm_bugs.py)."""
 CUTS: Final = ("partition", "one-way-partition", "bridge")
 """The kinds that cut links."""
+GONE_WITH_THE_PROCESS: Final = ("crash", "kill-between-effects", "pause", "torn-log", "full-disk")
+"""The kinds that end when a node is restarted."""
 SHORT_LIES: Final = {
     "equivocate": "equivocating-proposer",
     "wrong-root": "wrong-state-root",

@@ -55,7 +55,7 @@ Signed = Proposal | SignedBlock | Statement | Attestation
 class Liar(WrappedEngine):
     """Replaces ``inner``. ``lie``: a Byzantine kind.
 
-    ``share``: the share of occasions on which it lies; can be changed.
+    ``share``: the share of occasions on which it lies. It can be changed, and so can ``late_ms``.
     """
 
     def __init__(
@@ -80,7 +80,7 @@ class Liar(WrappedEngine):
         self._peers: dict[bytes, None] = {}
         self._old: deque[ConsensusMessage] = deque(maxlen=OLD_MESSAGES_MAX)
         self._votes: deque[Attestation] = deque(maxlen=64)
-        self._late_ms = late_ms
+        self.late_ms = late_ms
         self._withheld: deque[ConsensusMessage] = deque()
         self._shown = 0
 
@@ -93,7 +93,7 @@ class Liar(WrappedEngine):
                 self._peers.pop(event.peer, None)
             case MessageReceived():
                 self._old.append(event.message)
-            case TimerFired(_, TimerKey(kind)) if kind == _LATE:
+            case TimerFired(_, TimerKey(kind)) if kind == _LATE and self._withheld:  # else it is for an inner liar
                 return [SendTo(None, self._withheld.popleft())]
         effects: list[Effect] = []
         for effect in self._inner.handle(event):
@@ -175,11 +175,11 @@ class Liar(WrappedEngine):
         draft = effect.draft
         if not isinstance(draft, Proposal | SignedBlock):
             return [effect]
-        if not self._late_ms or draft.validator not in self._keys:
+        if not self.late_ms or draft.validator not in self._keys:
             return []
         self._withheld.append(self._signed(draft))
         self._shown += 1
-        return [SetTimer(TimerKey(_LATE, self._shown), self._late_ms)]
+        return [SetTimer(TimerKey(_LATE, self._shown), self.late_ms)]
 
     def _be_silent(self, effect: SignAndPublish) -> list[Effect]:
         return [effect] if isinstance(effect.draft, Proposal | SignedBlock) else []

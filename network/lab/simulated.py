@@ -17,7 +17,7 @@ from evmesh.network.client import Ask, NodeClient, NodeUnreachable, ask_in_turn
 from evmesh.network.cluster.fault_board import ActiveFault, Board
 from evmesh.network.cluster.reports import Reports, heard
 from evmesh.network.failures import BadInput, Disagreement, Failure, TimedOut
-from evmesh.network.faults.kinds import CUTS, KINDS
+from evmesh.network.faults.kinds import CUTS, GONE_WITH_THE_PROCESS, KINDS, Group
 from evmesh.network.faults.liar import LIES
 from evmesh.network.faults.vocabulary import FaultAction, Plan
 from evmesh.network.invariants import InvariantViolated
@@ -47,6 +47,9 @@ SETTINGS: Final = (
     *FORK_SETTINGS,
 )
 """The supported settings of the manifest. The others are about files and ports."""
+_BYZANTINE: Final = tuple(name for name, kind in KINDS.items() if kind.is_byzantine)
+_WITHOUT_PROCESS: Final = ("slow-node", "lost-disk", "torn-log")
+"""The faults that a stopped node can get."""
 
 
 class SimulatedClient(NodeClient):
@@ -76,7 +79,6 @@ class SimulatedNet(Net):
         self._state = state
         self.simulation: Simulation = blueprint_simulation(scenario, dev=dev, mining=mining, state=state)
         self._driver = FaultDriver(self.simulation, scenario)
-        self._lies = {(action.targets[0], action.kind): action for action in scenario.faults.actions}
         accounts = self.simulation.blueprint.accounts
         super().__init__(
             [
@@ -152,25 +154,64 @@ class SimulatedNet(Net):
 
     def begin(self, fault: FaultAction) -> None:
         """Start a fault. Raises Failure."""
-        for name in fault.targets:
-            if fault.kind in ("crash", "pause") and self[name] not in self.running:
-                raise Failure(f"{name} is not running", "restart() starts it")
         if fault.kind == "twins":
             raise BadInput("a simulated network has its twins from the start or never", "use --evmesh-on=processes")
-        if fault.kind not in LIES:
+        if fault.what.group is Group.LINK:
             self._driver.begin(fault)
             return
         for name in fault.targets:
-            lie = self._lies[name, fault.kind]
-            self._driver.begin(lie)
-            self._driver.set_share(name, lie, fault.share())
+            self._begin_on(name, dataclasses.replace(fault, targets=(name,)))
+
+    def _begin_on(self, name: str, fault: FaultAction) -> None:
+        """Start a fault on one node, by the rules that processes have (``cluster/fault_hands.py``)."""
+        if fault.kind == "restart":
+            self._stop_and_start(name)
+            return
+        if fault.what.is_byzantine or fault.kind == "kill-between-effects":
+            if name not in self.simulation.live():
+                self._restart(self[name])
+        elif fault.kind not in _WITHOUT_PROCESS and not self._is_up(name):
+            raise Failure(f"{name} is not running", "restart() starts it")
+        if fault.kind == "crash":
+            self._end_on(name, ["pause"])
+        self._end_on(name, _BYZANTINE if fault.what.is_byzantine else [fault.kind])
+        self._driver.begin(fault)
+        if fault.kind == "amnesia":
+            self._wait_runs(name)
 
     def end(self, fault: FaultAction) -> None:
         """End a fault. Raises Failure."""
-        for name in fault.targets if fault.kind in LIES else ():
-            self._driver.end(self._lies[name, fault.kind])
-        if fault.kind not in LIES:
+        if fault.what.group is Group.LINK:
             self._driver.end(fault)
+            return
+        for name in fault.targets:
+            self._end_on(name, _BYZANTINE if fault.what.is_byzantine else [fault.kind])
+
+    def _end_on(self, name: str, kinds: Sequence[str]) -> None:
+        """End the faults of these kinds on a node. If that starts the node, wait until it answers."""
+        was_up = self._is_up(name)
+        ended = [fault for fault in self._driver.on if fault.kind in kinds and name in fault.targets]
+        if was_up and name not in self.simulation.nodes and any(fault.kind == "full-disk" for fault in ended):
+            self.simulation.crash(name)  # it is shutting down, and the end of the fault only starts a stopped node
+            was_up = False
+        for fault in ended:
+            self._driver.end(fault)
+        if self._is_up(name) and not was_up:
+            self._wait_runs(name)
+        elif name in self.simulation.live() and any(fault.kind == "silent-voter" for fault in ended):
+            self._stop_and_start(name)  # its engine takes the dropped votes for sent, and would wait for them forever
+
+    def _is_up(self, name: str) -> bool:
+        return self.simulation.world.machines[name].is_up
+
+    def _wait_runs(self, name: str) -> None:
+        self.wait_until(lambda: name in self.simulation.live(), what=f"{name} runs")
+
+    def _stop_and_start(self, name: str) -> None:
+        """Restart a node, and let it shut down properly first."""
+        if name in self.simulation.live():
+            self._judged(lambda: self.simulation.stop(name))
+        self._restart(self[name])
 
     def _cut(self, faults: Sequence[FaultAction]) -> None:
         for fault in self._driver.on:
@@ -184,21 +225,16 @@ class SimulatedNet(Net):
         self._driver.heal_links()
 
     def _restart(self, node: Node) -> None:
-        if self.simulation.world.machines[node.name].is_up:
+        if self._is_up(node.name):
             self.simulation.crash(node.name)
-        for fault in self._driver.on:
-            if fault.kind in ("crash", "pause") and fault.targets == (node.name,):
-                self._driver.end(fault)
-        if not self.simulation.world.machines[node.name].is_up:
+        self._end_on(node.name, GONE_WITH_THE_PROCESS)
+        if not self._is_up(node.name):
             self.simulation.start(node.name)
-        self.wait_until(lambda: node in self.running, what=f"{node.name} runs")
+        self._wait_runs(node.name)
 
     def honest(self, which: Which) -> None:
         """Make a lying node honest again."""
-        name = self[which].name
-        for fault in self._driver.on:
-            if KINDS[fault.kind].is_byzantine and name in fault.targets:
-                self._driver.end(fault)
+        self._end_on(self[which].name, _BYZANTINE)
 
     def wait_connected(self) -> None:
         """Wait until each node is connected to all others. Raises TimedOut."""

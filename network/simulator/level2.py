@@ -73,14 +73,23 @@ class FaultDriver:
             keys = [Secp256k1Key(key) for key in (plan.validator_key, *plan.more_keys)]
             for number, action in enumerate(self.scenario.faults.actions):
                 if action.kind in LIES and name.removesuffix("+") in action.targets:
-                    share = action.share() if action in self._on else 0.0
                     chance = seeded_random(self.scenario.seed, "lies", name, str(number))
-                    late_ms = action.number("late_ms") if "late_ms" in action.parameters else 0
-                    engine = Liar(engine, keys, domain, action.kind, share, chance, late_ms)
+                    engine = Liar(engine, keys, domain, action.kind, 0.0, chance)
                     liars.append((action, engine))
         mortal = MortalEngine(engine, lambda: self._crash(name))
         self._steered[name] = _Steered(mortal, liars)
+        self._steer_liars(name)
         return mortal
+
+    def _steer_liars(self, name: str) -> None:
+        """Make a node tell the lies that are in effect, and no others."""
+        planned = self.scenario.faults.actions
+        unplanned = {on.kind: on for on in self._on if name in on.targets and on not in planned}
+        for action, liar in self._steered[name].liars:
+            lie = action if action in self._on else unplanned.get(action.kind)
+            liar.share = lie.share() if lie else 0.0
+            if lie and "late_ms" in lie.parameters:
+                liar.late_ms = lie.number("late_ms")
 
     @property
     def on(self) -> tuple[FaultAction, ...]:
@@ -107,7 +116,7 @@ class FaultDriver:
         self.world.network.at(max(at_ms * NS_PER_MS, self.world.loop.now_ns + 1), act)
 
     def begin(self, action: FaultAction) -> None:
-        """Start a fault now. A lie must be one of the scenario's."""
+        """Start a fault now. For a lie, the scenario must have one of this kind on the same node."""
         self.world.trace.record(f"fault {action}")
         self._on.append(action)
         if action.what.group is Group.LINK:
@@ -157,7 +166,7 @@ class FaultDriver:
                 _forget(machine.disk)
                 self._at(world.now_ms + 1, lambda: self._start(name))
             case _:
-                self.set_share(name, action, action.share() if action.kind in LIES else 0.0)
+                self._steer_liars(name)
 
     def end(self, action: FaultAction) -> None:
         """End a fault now, if it is in effect."""
@@ -190,7 +199,7 @@ class FaultDriver:
             case "clock-drift":
                 self._clock(name).steer(0)
             case _:
-                self.set_share(name, action, 0.0)
+                self._steer_liars(name)
 
     def heal_links(self) -> None:
         """End the faults of the links."""
@@ -230,12 +239,6 @@ class FaultDriver:
         if machine.clock is None:
             machine.clock = SkewedClock(self.world.loop, machine.owner, machine.offset_ms, START_WALL_MS)
         return machine.clock
-
-    def set_share(self, name: str, action: FaultAction, share: float) -> None:
-        """How often a node tells the lie of this action, as a share of its opportunities."""
-        for lie, liar in self._steered[name].liars:
-            if lie is action:
-                liar.share = share
 
     def _crash(self, name: str) -> None:
         if self.world.machines[name].is_up:

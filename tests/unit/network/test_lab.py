@@ -100,6 +100,23 @@ def test_a_liar_is_convicted_and_truth_returns(net):
         net.byz(1, "politics")
 
 
+def proposers(net, blocks):
+    last = net.wait_blocks(blocks, seconds=120)
+    return {net[1].block(number)["miner"] for number in range(last - blocks + 2, last + 1)}
+
+
+def test_a_liar_keeps_its_share_in_a_restart(net):
+    net.byz(0, "withheld-block", share=0.0)
+    net.restart(0)
+    assert len(proposers(net, 12)) == 4
+
+
+@pytest.mark.parametrize(("late_ms", "heard"), [(0, 3), (20, 4)])
+def test_a_withheld_block_comes_as_late_as_asked(net, late_ms, heard):
+    net.fault("withheld-block", 0, late_ms=late_ms)
+    assert len(proposers(net, 12)) == heard
+
+
 def test_contracts_and_faults_by_name(net):
     counter = net.deploy("Counter", node=1)
     delay = net.fault("delay", 0, 1, delay_ms=50)
@@ -219,3 +236,12 @@ def test_the_same_verbs_awaited():
             return await counter.read("number", node=3)
 
     assert asyncio.run(story()) == 1
+
+
+def test_a_node_that_is_dying_of_a_full_disk_runs_when_the_fault_has_ended():
+    with Network(on="simulator", seed=1, consensus="pos") as net:
+        full = net.fault("full-disk", 0)
+        while net[0] in net.running:
+            net.sleep(0.001)
+        net.end(full)
+        assert net[0] in net.running

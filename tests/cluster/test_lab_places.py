@@ -1,0 +1,76 @@
+"""The faults of the Python API do the same to processes and to simulated nodes, so one test can run on both."""
+
+import pytest
+
+from evmesh import Network
+from evmesh.network.failures import Failure
+
+
+@pytest.fixture(params=["processes", "simulator"])
+def net(request):
+    with Network(on=request.param, seed=1) as one:
+        one.wait_blocks(1)
+        yield one
+
+
+def faults_on(net):
+    return sorted(fault.kind for fault in net._reports().board.faults)
+
+
+def test_a_node_answers_as_soon_as_its_fault_has_ended(net):
+    for kind in ("crash", "torn-log", "amnesia", "restart"):
+        net.end(net.fault(kind, 0))
+        assert net[0].block_number() >= 0, kind
+        assert faults_on(net) == [], kind
+
+
+def test_a_restart_ends_the_faults_of_the_old_process(net):
+    net.fault("kill-between-effects", 0, effects=1000)
+    net.fault("full-disk", 0, free_bytes=0)
+    net.restart(0)
+    assert faults_on(net) == []
+    net.wait_finalized(net.send(node=0), net.nodes)
+
+
+def test_a_paused_node_can_be_killed_and_a_lie_starts_it(net):
+    net.pause(0)
+    net.kill(0)
+    assert faults_on(net) == ["crash"]
+    with pytest.raises(Failure, match="n0 is not running"):
+        net.fault("clock-offset", 0, offset_ms=100)
+    net.byz(0, "silent")
+    assert net[0] in net.running
+    assert faults_on(net) == ["silent-voter"]
+
+
+def test_a_fault_replaces_the_earlier_one_of_its_kind(net):
+    net.byz(0, "silent")
+    net.byz(0, "wrong-root", share=0.5)
+    assert faults_on(net) == ["wrong-state-root"]
+    net.honest(0)
+    first = net.fault("slow-node", 0, 1, work_ms=5)
+    net.fault("slow-node", 0, work_ms=2)
+    net.end(first)
+    assert faults_on(net) == []
+
+
+def test_blocks_come_again_when_silent_voters_are_honest(net):
+    for name in ("n0", "n1"):
+        net.byz(name, "silent")
+    net.sleep(1)
+    for name in ("n0", "n1"):
+        net.honest(name)
+    net.wait_finalized(net.send(node=2), net.nodes)
+
+
+def test_a_paused_node_does_not_count_as_running(net):
+    for _ in range(30):  # a process takes a moment to stop
+        net.pause(0)
+        assert net[0] not in net.running
+        net.resume(0)
+    net.fault("slow-node", 0, work_ms=5)
+    net.pause(0)
+    net.sleep(0.5)
+    assert net[0] not in net.running
+    net.resume(0)
+    assert net[0] in net.running
