@@ -83,13 +83,14 @@ class ComposeNet(Net):
         self.folder = folder
         self._engine = engine
         self._keep = keep
-        self._groups: list[str] = []
-        """The container networks that a split has made."""
+        self._groups: dict[str, list[str]] = {}
+        """The container networks that a split has made, with their nodes. The engine lists only those that run."""
         names = manifest.node_names()
         self._containers = {
             name: engine.compose(folder / COMPOSE_FILE, "ps", "-q", name).splitlines()[0] for name in names
         }
-        self._down: list[str] = []
+        self._down: dict[str, str] = {}
+        """The killed and paused nodes, with the kind of their fault."""
         accounts = funded_accounts(manifest)
         urls = {
             name: f"http://{engine('port', container, f'{HTTP_PORT}/tcp').splitlines()[0]}"
@@ -119,14 +120,23 @@ class ComposeNet(Net):
                 f"containers support {', '.join(_DO)} and split; use processes or the simulator for the others",
             )
         for name in fault.targets:
-            self._engine(command, self._containers[name])
-            self._down.append(name)
+            if self._down.get(name) == "crash":
+                raise Failure(f"{name} is not running", "restart() starts it")
+            if self._down.get(name) != fault.kind:
+                self._engine(command, self._containers[name])
+                self._down[name] = fault.kind
 
     def end(self, fault: FaultAction) -> None:
         """End a fault. Raises Failure."""
         for name in fault.targets:
-            self._engine(_UNDO[fault.kind], self._containers[name])
-            self._down.remove(name)
+            if self._down.get(name) == fault.kind:
+                self._engine(_UNDO[fault.kind], self._containers[name])
+                self._wait_answers(self[name])
+
+    def _wait_answers(self, node: Node) -> None:
+        node.client.close()
+        self._wait(node.client.healthy, READY_SECONDS, f"an answer from {node.name}")
+        self._down.pop(node.name, None)
 
     def _cut(self, faults: Sequence[FaultAction]) -> None:
         sides = sides_of([node.name for node in self.nodes], faults)
@@ -134,17 +144,16 @@ class ComposeNet(Net):
         for number, side in enumerate(sides[1:], 1):
             group = f"{self.folder.name}_side{number}"
             self._engine("network", "create", "--internal", group)
-            self._groups.append(group)
+            self._groups[group] = []
             for name in side:
                 self._move(name, f"{self.folder.name}_peers", group)
+                self._groups[group].append(name)
 
     def heal(self) -> None:
         """End all splits. For killed nodes use ``restart``."""
-        for group in self._groups:
-            containers = json.loads(self._engine("network", "inspect", group))[0]["Containers"]
-            for name, container in self._containers.items():
-                if container in containers or any(name.startswith(container) for name in containers):
-                    self._move(name, group, f"{self.folder.name}_peers")
+        for group, names in self._groups.items():
+            for name in names:
+                self._move(name, group, f"{self.folder.name}_peers")
             self._engine("network", "rm", group)
         self._groups.clear()
 
@@ -154,9 +163,7 @@ class ComposeNet(Net):
 
     def _restart(self, node: Node) -> None:
         self._engine("restart", "-t", "0", self._containers[node.name])
-        node.client.close()
-        if node.name in self._down:
-            self._down.remove(node.name)
+        self._wait_answers(node)
 
     def honest(self, which: Which) -> None:
         """Do nothing: a node in a container cannot lie."""
@@ -175,7 +182,7 @@ class ComposeNet(Net):
         finally:
             for node in self.nodes:
                 node.client.close()
-            discard(self._engine, self.folder, self._groups, self._keep)
+            discard(self._engine, self.folder, list(self._groups), self._keep)
 
 
 def discard(engine: Engine, folder: Path, groups: Sequence[str], keep: bool) -> None:

@@ -240,3 +240,33 @@ def test_compose_on_another_chains_state(other_chain, monkeypatch):
         until(lambda: int(ask(8546, "eth_call", balance, "latest"), 16) == 500, 60, "they go on after down and up")
     finally:
         compose("down", "-v")
+
+
+def test_faults_in_containers_can_follow_each_other():
+    with Network(on="compose") as net:
+        net.resume(0)
+        net.pause(0)
+        net.pause(0)
+        net.kill(0)
+        with pytest.raises(Failure, match="n0 is not running"):
+            net.pause(0)
+        net.restart(0)
+        net.pause(1)
+        net.restart(1)
+        assert net.running == net.nodes
+
+
+def test_a_container_that_is_killed_in_a_split_joins_the_others_again():
+    with Network(on="compose") as net:
+        net.split([0, 1, 2], [3])
+        net.kill(3)
+        net.heal()
+        net.restart(3)
+        net.wait_finalized(net.send(node=3), net.nodes)
+        net.kill(3)
+        net.split([0, 1, 2], [3])
+        net.restart(3, wait=False)
+        head = net.wait_blocks(8, [0, 1, 2])
+        net.wait_until(lambda: net[3].block_number() < head)
+        net.heal()
+        net.wait_height(head, 3)
