@@ -46,6 +46,8 @@ def start(
     **settings: Any,
 ) -> Net:
     """Start a network. ``close()`` stops it. The settings are those of a manifest. Raises Failure."""
+    if not isinstance(seed, int | None):
+        raise BadInput(f"seed: {seed!r:.80} is not a whole number")
     if on == "processes":
         # not at the top, so that users of one kind of network need not load the other
         from evmesh.network.lab.processes import start_processes

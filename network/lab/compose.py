@@ -135,7 +135,7 @@ class ComposeNet(Net):
 
     def _wait_answers(self, node: Node) -> None:
         node.client.close()
-        self._wait(node.client.healthy, READY_SECONDS, f"an answer from {node.name}")
+        self._wait(lambda: node.block_number() >= 0, READY_SECONDS, f"an answer from {node.name}")
         self._down.pop(node.name, None)
 
     def _cut(self, faults: Sequence[FaultAction]) -> None:

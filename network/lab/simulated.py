@@ -31,6 +31,7 @@ from evmesh.network.simulator.scenario import Scenario
 from evmesh.network.simulator.simulation import Simulation
 from evmesh.node.rpc.errors import RpcError as RefusedRequest
 from evmesh.node.rpc.eth_transactions import decode_transaction
+from evmesh.node.types.engines import ENGINES
 
 T = TypeVar("T")
 
@@ -267,6 +268,8 @@ def start_simulated(settings: Mapping[str, Any], seed: int = 1) -> SimulatedNet:
         if key not in SETTINGS:
             raise BadInput(f"the simulator has no {key}", f"it takes {', '.join(SETTINGS)}")
     manifest = manifest_of(settings)
+    if ENGINES[manifest.consensus].alone:
+        raise BadInput(f"the simulator has no consensus {manifest.consensus}", "dev=True also makes blocks at once")
     names = manifest.node_names()
     scenario = Scenario(
         engine=manifest.consensus,

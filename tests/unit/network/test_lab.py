@@ -166,6 +166,10 @@ def test_without_web3_there_is_a_word_about_it(net, monkeypatch):
 def test_what_no_network_can_be():
     with pytest.raises(BadInput, match="has no gas_limit"):
         start("simulator", gas_limit=1)
+    with pytest.raises(BadInput, match="seed: 'a' is not a whole number"):
+        start("simulator", "a")
+    with pytest.raises(BadInput, match="the simulator has no consensus instant"):
+        start("simulator", nodes=1, consensus="instant")
     with pytest.raises(BadInput, match="cannot run on 'moon'"):
         start("moon")
     with Network(on="simulator") as net:
