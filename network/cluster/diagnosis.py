@@ -127,10 +127,14 @@ def _bft_stalled(reports: Reports) -> Answer:
         return _going_on(reports, best, headline, "", behind)
     slower = _slower(reports)
     usual_ms = max(reports.block_time_ms, reports.pace_ms or 0)
-    if came_ms and quiet_ms < PATIENCE_BLOCKS * usual_ms + PATIENCE_MS:
+    patience_ms = PATIENCE_BLOCKS * usual_ms + PATIENCE_MS
+    if came_ms and quiet_ms < patience_ms:
         ago = _seconds(quiet_ms)
         headline = f"Blocks are decided{slower}: #{head} {ago} ago, final at once (engine {reports.engine})."
         return _going_on(reports, best, headline, slower, behind)
+    if reports.running_ms is not None and reports.running_ms < patience_ms and not reports.board.lasting:
+        headline = f"The nodes started {_seconds(reports.running_ms)} ago and are about to decide #{height}."
+        return _going_on(reports, best, headline, "", behind)
     weights = reports.weights()
     voters = [name for name, weight in weights.items() if weight]
     views = [_bft_view(reports, report, height, voters) for report in reports.answering if report.number(mark) == head]

@@ -66,6 +66,8 @@ class Reports:
     """Seeded bugs and wrong clocks, by node."""
     times: Sequence[int] = ()
     """The timestamps of the newest blocks, the oldest first; empty unless requested."""
+    running_ms: int | None = None
+    """How long the oldest node process has been running, if known."""
 
     @property
     def best(self) -> NodeReport:
@@ -151,8 +153,11 @@ def take_reports(
     everyone = clients_of(network, timeout_seconds) if kept is None else kept
     clients = [client for client in everyone if states[client.name] == "running"]
     validators = {(node.validator or "").lower(): node.name for node in network.nodes}
-    taken_ms = time.time_ns() // 1_000_000 + network.clock_ahead_ms
-    start = Reports(network.engine, network.block_time_ms, (), board, validators, taken_ms, flaws_of(run))
+    now_ms = time.time_ns() // 1_000_000
+    taken_ms = now_ms + network.clock_ahead_ms
+    running_ms = max((now_ms - record.started_ms for record in run.running().values()), default=None)
+    flaws = flaws_of(run)
+    start = Reports(network.engine, network.block_time_ms, (), board, validators, taken_ms, flaws, (), running_ms)
     reports = heard(start, states, clients, times)
     for client in clients if kept is None else ():
         client.close()

@@ -59,6 +59,18 @@ def test_all_is_well():
     assert "#9 0.9 s ago" in answer.headline
 
 
+@pytest.mark.parametrize("head", [0, 9], ids=["new", "resumed"])
+def test_nodes_that_have_just_started_have_time_for_their_first_block(head):
+    started = replace(reports([bft_node(name, head, NOW_MS) for name in NAMES]), running_ms=800)
+    answer = why_stalled(started)
+    assert (answer.well, answer.lines()) == (
+        True,
+        [f"The nodes started 0.8 s ago and are about to decide #{head + 1}."],
+    )
+    assert not why_stalled(replace(started, running_ms=5_000)).well
+    assert not why_stalled(replace(started, board=on("partition", "n0", "n1"))).well
+
+
 def test_a_partition_is_named_with_both_views():
     board = on("partition", "n0", "n1", others=("n2", "n3"))
     nodes = [
