@@ -28,13 +28,11 @@ def check_sides(run: RunDirectory, sides: Sequence[Sequence[str]], bridges: Sequ
     named = [name for side in sides for name in side] + list(bridges)
     twice = [name for name in dict.fromkeys(named) if named.count(name) > 1]
     if twice:
-        raise BadInput(
-            f"{', '.join(twice)} is in two groups", f"a node that hears both sides is a bridge: --bridge {twice[0]}"
-        )
+        raise BadInput(f"{twice[0]} is in two groups", f"a node that hears both sides is a bridge: --bridge {twice[0]}")
     missing = [name for name in run.node_names() if name not in named]
     if missing:
         raise BadInput(
-            f"{', '.join(missing)} is not in a group",
+            f"no group has {', '.join(missing)}",
             f"put every node into a group, or use --bridge {','.join(missing)}",
         )
 

@@ -73,7 +73,7 @@ def check_depth(reports: Reports, depth: int) -> None:
     if depth > head - final:
         raise BadInput(
             f"#{final} is final, so only the {head - final} blocks above it can be replaced, {depth} were asked for",
-            f"try evmesh reorg --depth {max(1, head - final)}",
+            f"try evmesh reorg --depth {head - final}" if head > final else "wait for the next block",
         )
 
 

@@ -39,7 +39,8 @@ def test_every_button_does_what_its_command_does(network):
     page.wait(lambda: page.node("n1")["state"] == "paused", "n1 to stand still")
     assert page.do(do="resume", node="n1").startswith("n1 resumed")
     page.wait(lambda: page.node("n1")["state"] == "running", "n1 to answer")
-    assert page.do(do="link", source="n0", target="n2", delay_ms=80, loss=0.05, one_way=True).startswith("n0 → n2")
+    said = page.do(do="link", source="n0", target="n2", delay_ms=80, loss=0.05, one_way=True)
+    assert said == "delay 80 ms on n0 -> n2; loss 5% on n0 -> n2"
     assert page.ask("snapshot")["links"]["spoiled"] == [
         {"source": "n0", "target": "n2", "delay_ms": 80.0, "loss": 0.05}
     ]
