@@ -53,10 +53,11 @@ with Network(nodes=4) as net:
 |---|---|
 | a node | its number, its name or the object: `2`, `"n2"`, `net[2]` |
 | several nodes | a list of them, or just one |
-| an account | its number (not as the argument of a contract's function), its address, or the object |
+| an account | its number, its address, or the object |
 | a contract | its address, or the object. Objects of web3.py work, too |
 | an address, a hash, data | bytes, or hex with `0x` |
 | an amount | wei, or text with a unit: `10**18`, `1e18`, `"1eth"` |
+| an argument of a contract | by its type: `int`, `bool`, `bytes`, `str`, a list, an account or a contract |
 
 ## Starting a network
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping, Sequence
 from decimal import Decimal
-from typing import Any, Protocol
+from typing import Any, Protocol, TypeVar
 
 from evmesh.network.accounts import Account, parse_address, parse_hash
 from evmesh.network.amounts import parse_amount
@@ -33,6 +33,7 @@ Amount = int | float | Decimal | str
 """A number of wei, or text with a unit: ``"1.5eth"``."""
 AnyArtifact = Artifact | str | os.PathLike[str] | Mapping[str, Any]
 """An artifact, the name of a bundled contract, an artifact file, or the JSON in such a file."""
+Block = TypeVar("Block", bound=int | str)
 
 
 def address_of(account: Who, accounts: Sequence[Account]) -> Address:
@@ -77,13 +78,12 @@ def hash_of(transaction_hash: bytes | str) -> str:
     return parse_hash(transaction_hash.hex() if isinstance(transaction_hash, bytes) else str(transaction_hash))
 
 
-def block_of(block: int | str) -> str:
-    """The number, hash or tag of a block as JSON-RPC writes it."""
-    if isinstance(block, int) and block >= 0:
-        return hex(block)
-    if isinstance(block, str) and (block in TAGS or block.startswith("0x")):
-        return block
-    raise BadInput(f"{block!r:.80} is not a block", f"give a number, or one of {', '.join(TAGS)}")
+def checked_block(block: Block) -> Block:
+    """The number, hash or tag of a block, unchanged. The node's own error for a wrong one only speaks of hex."""
+    negative = isinstance(block, int) and block < 0
+    if negative or (isinstance(block, str) and block not in TAGS and not block.lower().startswith("0x")):
+        raise BadInput(f"{block!r:.80} is not a block", f"give a number, or one of {', '.join(TAGS)}")
+    return block
 
 
 def artifact_of(artifact: AnyArtifact) -> Artifact:

@@ -8,7 +8,7 @@ from typing import Any
 from evmesh.network.accounts import Account
 from evmesh.network.client import NodeClient
 from evmesh.network.failures import Failure
-from evmesh.network.lab.arguments import Who, address_of, block_of
+from evmesh.network.lab.arguments import Who, address_of, checked_block
 from evmesh.network.lab.web3_door import web3_of
 
 
@@ -49,16 +49,16 @@ class Node:
 
     def block_number(self, tag: str = "latest") -> int:
         """The number of its latest, safe or finalized block."""
-        return self.client.block_number(block_of(tag))
+        return self.client.block_number(checked_block(tag))
 
     def block(self, number: int | str = "latest") -> dict[str, Any]:
         """A block in JSON-RPC's format, with the hashes of its transactions."""
-        return self.client.block(block_of(number))
+        return self.client.block(checked_block(number))
 
     def balance(self, account: Who, tag: int | str = "latest") -> int:
         """The balance in wei of an address, or of a funded account by its number."""
-        return self.client.balance(address_of(account, self._accounts), block_of(tag))
+        return self.client.balance(address_of(account, self._accounts), checked_block(tag))
 
     def nonce(self, account: Who, tag: str = "latest") -> int:
         """The next nonce of an account."""
-        return self.client.nonce(address_of(account, self._accounts), block_of(tag))
+        return self.client.nonce(address_of(account, self._accounts), checked_block(tag))

@@ -328,7 +328,7 @@ class Net(ABC):
         The default is all running nodes. Returns the number of the block. Raises TimedOut.
         """
         chosen = self._chosen(nodes)
-        if what is None or isinstance(what, int):
+        if what is None or isinstance(what, int | float):
             number = max(node.block_number() for node in chosen) if what is None else what
             self.wait_height(number, chosen, "finalized", seconds)
             return number
@@ -350,7 +350,7 @@ class Net(ABC):
 
     def compare(self, nodes: Some | None = None, tag: str = "latest") -> Comparison:
         """The block hash and state root of all nodes, at the highest block that all of them have."""
-        return compare([node.client for node in self._chosen(nodes)], [], given.block_of(tag), self._ask)
+        return compare([node.client for node in self._chosen(nodes)], [], given.checked_block(tag), self._ask)
 
     def same_state(self, nodes: Some | None = None, tag: str = "latest", seconds: float | None = None) -> bool:
         """Whether the nodes reach the same block and state root in this time.
@@ -397,7 +397,7 @@ class Contract:
         wanted = find_function(functions_of(self.artifact.abi), function, len(arguments), self.artifact.name)
         client = self._net._node(node).client
         try:
-            data = client.eth_call(self.address, wanted.call_data(arguments), given.block_of(tag))
+            data = client.eth_call(self.address, wanted.call_data(arguments), given.checked_block(tag))
         except RpcError as error:
             raise reverted(error, self.artifact.abi) from None
         if not data and wanted.outputs:

@@ -69,6 +69,12 @@ def test_an_artifact_can_be_a_path_or_its_content(net, artifact):
     assert net.deploy(artifact).read("number") == 0
 
 
+def test_a_block_reaches_the_node_as_it_was_given(net):
+    assert net[0].balance(1, {"blockHash": net[0].block(0)["hash"]}) == 10_000 * ETHER
+    with pytest.raises(Failure, match="n0 does not have block 1000000"):
+        net[0].block(10**6)
+
+
 def test_one_node_is_a_group(net):
     for alone in (3, "n3", net[3]):
         assert net.split(alone) == ((net[3],), net.nodes[:3])
