@@ -11,10 +11,10 @@ from evmesh.network.cli.on_network import on_network
 from evmesh.network.cli.output import Output
 from evmesh.network.cluster import fault_words, lies
 from evmesh.network.cluster.fault_board import read_board
-from evmesh.network.cluster.fault_hands import LIES
 from evmesh.network.cluster.reports import listed, take_reports
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import BadInput
+from evmesh.network.faults.kinds import BYZANTINE
 
 
 @click.command(
@@ -53,7 +53,7 @@ def byz(run: RunDirectory, out: Output, node: str, kind: str, share: float, wait
     known = _evidence(run, node)
     began = time.monotonic()
     lies.tell(run, node, name, share, dialled)
-    lying = [name for name in run.node_names() if any(read_board(run.path).on_node(name, lie) for lie in LIES)]
+    lying = [name for name in run.node_names() if any(read_board(run.path).on_node(name, lie) for lie in BYZANTINE)]
     danger = _danger(weights, lying)
     seen = _wait_evidence(run, node, known, began + wait) if name in lies.CONVICTING else []
     words = f"{node} is honest again" if name == lies.HONEST else f"{node} lies: {name}"

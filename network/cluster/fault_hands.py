@@ -19,13 +19,12 @@ from evmesh.network.cluster.readiness import wait_until
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.cluster.supervisor import restart_node
 from evmesh.network.failures import Failure
-from evmesh.network.faults.kinds import CUTS, GONE_WITH_THE_PROCESS, KINDS, Group
+from evmesh.network.faults.kinds import BYZANTINE, CUTS, GONE_WITH_THE_PROCESS, KINDS, Group
 from evmesh.network.faults.link_faults import Link, spoiled_links
 from evmesh.network.faults.steered_clock import CLOCK_FILE, Steering, read_steering, steer
 from evmesh.network.faults.vocabulary import FaultAction
 
 STOP_SECONDS: Final = 10.0
-LIES: Final = tuple(name for name, kind in KINDS.items() if kind.is_byzantine)
 
 
 def carry_out(run: RunDirectory, board: Board) -> None:
@@ -155,7 +154,7 @@ def pause(run: RunDirectory, node: str) -> ProcessRecord:
     note(run, FaultAction(0, "pause", (node,)))
     if not send_signal(record, signal.SIGSTOP):
         raise Failure(f"{node} has just ended", f"start it with: evmesh restart {node}")
-    # it stops only when it next gets the processor; until then it would count as running
+    # SIGSTOP takes effect when the process is next scheduled, and until then it counts as running
     wait_until(lambda: record.paused or not record.alive, STOP_SECONDS, f"{node} paused")
     return record
 
@@ -293,7 +292,7 @@ def begin_lie(run: RunDirectory, fault: FaultAction, twin_peers: Iterable[str] =
             raise
         return
     byzantine.stop_twin(run, node)
-    note(run, fault, LIES)
+    note(run, fault, BYZANTINE)
     stop(run, node, hard=fault.kind == "amnesia")
     if fault.kind == "amnesia":
         node_disk.forget_votes(run, node)
@@ -302,7 +301,7 @@ def begin_lie(run: RunDirectory, fault: FaultAction, twin_peers: Iterable[str] =
 
 def end_lies(run: RunDirectory, node: str) -> None:
     """Make a node honest again."""
-    lied = forget(run, node, LIES)
+    lied = forget(run, node, BYZANTINE)
     byzantine.stop_twin(run, node)
     if any(fault.kind not in byzantine.BY_PROCESS for fault in lied):
         stop(run, node)
@@ -323,7 +322,7 @@ _BEGIN: Final[Mapping[str, Hand]] = {
     "torn-log": lambda run, node, fault: tear_log(run, node),
     "full-disk": lambda run, node, fault: fill_disk(run, node, fault.number("free_bytes")),
     **dict.fromkeys(("clock-offset", "clock-drift", "clock-jump"), set_clock),
-    **dict.fromkeys(LIES, lambda run, node, fault: begin_lie(run, fault)),
+    **dict.fromkeys(BYZANTINE, lambda run, node, fault: begin_lie(run, fault)),
 }
 
 
@@ -342,7 +341,7 @@ _END: Final[Mapping[str, Hand]] = {
     "torn-log": lambda run, node, fault: _ensure_runs(run, node),
     "full-disk": lambda run, node, fault: make_room(run, node),
     **dict.fromkeys(("clock-offset", "clock-drift"), lambda run, node, fault: right_clock(run, node)),
-    **dict.fromkeys(LIES, lambda run, node, fault: end_lies(run, node)),
+    **dict.fromkeys(BYZANTINE, lambda run, node, fault: end_lies(run, node)),
 }
 
 

@@ -32,7 +32,7 @@ def check_sides(run: RunDirectory, sides: Sequence[Sequence[str]], bridges: Sequ
     missing = [name for name in run.node_names() if name not in named]
     if missing:
         raise BadInput(
-            f"no group has {', '.join(missing)}",
+            f"the groups leave out {', '.join(missing)}",
             f"put every node into a group, or use --bridge {','.join(missing)}",
         )
 

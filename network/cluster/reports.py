@@ -155,7 +155,8 @@ def take_reports(
     validators = {(node.validator or "").lower(): node.name for node in network.nodes}
     now_ms = time.time_ns() // 1_000_000
     taken_ms = now_ms + network.clock_ahead_ms
-    running_ms = max((now_ms - record.started_ms for record in run.running().values()), default=None)
+    records = filter(None, (run.record(client.name) for client in clients))
+    running_ms = max((now_ms - record.started_ms for record in records), default=None)
     flaws = flaws_of(run)
     start = Reports(network.engine, network.block_time_ms, (), board, validators, taken_ms, flaws, (), running_ms)
     reports = heard(start, states, clients, times)

@@ -232,20 +232,20 @@ _ALL: Final = (
 )
 
 KINDS: Final[Mapping[str, FaultKind]] = {kind.name: kind for kind in _ALL}
+BYZANTINE: Final = tuple(kind.name for kind in _ALL if kind.is_byzantine)
 
 
 def lies_under(engine: EngineFacts) -> tuple[str, ...]:
     """The false behaviour that validators of an engine can have."""
-    lies = (name for name, kind in KINDS.items() if kind.is_byzantine)
-    return tuple(name for name in lies if name != "surround-vote" or engine.votes_span_epochs)
+    return tuple(name for name in BYZANTINE if name != "surround-vote" or engine.votes_span_epochs)
 
 
 def lie_named(text: str, *others: str) -> str:
     """The kind of a lie, by its short or full name, or one of ``others``. Raises BadPlan."""
     name = SHORT_LIES.get(text, text)
-    if name in others or (name in KINDS and KINDS[name].is_byzantine):
+    if name in others or name in BYZANTINE:
         return name
-    lies = [name for name, kind in KINDS.items() if kind.is_byzantine and name not in SHORT_LIES.values()]
+    lies = [name for name in BYZANTINE if name not in SHORT_LIES.values()]
     known = [*SHORT_LIES, *lies, *others]
     raise BadPlan(f"unknown lie {text!r}", nearest(text, known))
 

@@ -93,7 +93,7 @@ class Liar(WrappedEngine):
                 self._peers.pop(event.peer, None)
             case MessageReceived():
                 self._old.append(event.message)
-            case TimerFired(_, TimerKey(kind)) if kind == _LATE and self._withheld:  # else it is for an inner liar
+            case TimerFired(_, TimerKey(kind)) if kind == _LATE and self._withheld:  # else a wrapped liar has set it
                 return [SendTo(None, self._withheld.popleft())]
         effects: list[Effect] = []
         for effect in self._inner.handle(event):

@@ -33,7 +33,7 @@ Amount = int | float | Decimal | str
 """A number of wei, or text with a unit: ``"1.5eth"``."""
 AnyArtifact = Artifact | str | os.PathLike[str] | Mapping[str, Any]
 """An artifact, the name of a bundled contract, an artifact file, or the JSON in such a file."""
-Block = TypeVar("Block", bound=int | str)
+BlockId = TypeVar("BlockId", bound=int | str)
 
 
 def address_of(account: Who, accounts: Sequence[Account]) -> Address:
@@ -57,11 +57,11 @@ def wei_of(value: Amount) -> int:
 
 
 def whole_number(name: str, value: object) -> int:
-    """The parameter ``name``, which counts something."""
+    """A nonce or a gas limit. ``name`` is for the error message."""
     if isinstance(value, float) and value.is_integer():
         value = int(value)
     if not isinstance(value, int) or value < 0:
-        raise BadInput(f"{name}: {value!r:.80} is not a whole number from 0 up")
+        raise BadInput(f"{name}: {value!r:.80} is not a whole number", "give 0 or more")
     return value
 
 
@@ -78,8 +78,8 @@ def hash_of(transaction_hash: bytes | str) -> str:
     return parse_hash(transaction_hash.hex() if isinstance(transaction_hash, bytes) else str(transaction_hash))
 
 
-def checked_block(block: Block) -> Block:
-    """The number, hash or tag of a block, unchanged. The node's own error for a wrong one only speaks of hex."""
+def checked_block(block: BlockId) -> BlockId:
+    """Check the number, hash or tag of a block, and return it. A node would only complain about invalid hex."""
     negative = isinstance(block, int) and block < 0
     if negative or (isinstance(block, str) and block not in TAGS and not block.lower().startswith("0x")):
         raise BadInput(f"{block!r:.80} is not a block", f"give a number, or one of {', '.join(TAGS)}")

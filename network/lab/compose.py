@@ -131,9 +131,9 @@ class ComposeNet(Net):
         for name in fault.targets:
             if self._down.get(name) == fault.kind:
                 self._engine(_UNDO[fault.kind], self._containers[name])
-                self._wait_answers(self[name])
+                self._wait_until_running(self[name])
 
-    def _wait_answers(self, node: Node) -> None:
+    def _wait_until_running(self, node: Node) -> None:
         node.client.close()
         self._wait(lambda: node.block_number() >= 0, READY_SECONDS, f"an answer from {node.name}")
         self._down.pop(node.name, None)
@@ -163,7 +163,7 @@ class ComposeNet(Net):
 
     def _restart(self, node: Node) -> None:
         self._engine("restart", "-t", "0", self._containers[node.name])
-        self._wait_answers(node)
+        self._wait_until_running(node)
 
     def honest(self, which: Which) -> None:
         """Do nothing: a node in a container cannot lie."""

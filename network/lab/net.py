@@ -21,8 +21,18 @@ from evmesh.network.failures import BadInput, Failure, TimedOut
 from evmesh.network.faults.kinds import KINDS, Value, lie_named
 from evmesh.network.faults.link_faults import partitions
 from evmesh.network.faults.vocabulary import FaultAction
-from evmesh.network.lab import arguments as given
-from evmesh.network.lab.arguments import Amount, AnyArtifact, Who
+from evmesh.network.lab.arguments import (
+    Amount,
+    AnyArtifact,
+    Who,
+    address_of,
+    artifact_of,
+    checked_block,
+    data_of,
+    hash_of,
+    wei_of,
+    whole_number,
+)
 from evmesh.network.lab.members import Node
 from evmesh.network.load.contracts import Artifact, find_function, functions_of
 from evmesh.network.page.decoding import Contracts
@@ -31,7 +41,7 @@ from evmesh.node.primitives.scalars import Address
 
 Which = Node | int | str
 """A node, its number or its name."""
-Some = Iterable[Which] | Which
+OneOrMore = Iterable[Which] | Which
 """Several nodes, or one."""
 
 
@@ -75,7 +85,7 @@ class Net(ABC):
     def __iter__(self) -> Iterator[Node]:
         return iter(self.nodes)
 
-    def _group(self, nodes: Some) -> tuple[Node, ...]:
+    def _group(self, nodes: OneOrMore) -> tuple[Node, ...]:
         if isinstance(nodes, str) or not isinstance(nodes, Iterable):
             return (self[nodes],)
         return tuple(self[node] for node in nodes)
@@ -173,7 +183,7 @@ class Net(ABC):
 
     # ---- faults
 
-    def split(self, *groups: Some) -> tuple[tuple[Node, ...], ...]:
+    def split(self, *groups: OneOrMore) -> tuple[tuple[Node, ...], ...]:
         """Cut all connections between the groups. Nodes in no group are another group. Returns all groups.
 
         Replaces an earlier split. Raises BadInput.
@@ -226,17 +236,11 @@ class Net(ABC):
         """A funded account. Raises BadInput."""
         if isinstance(who, Account):
             return who
-        if isinstance(who, int):
-            if 0 <= who < len(self.accounts):
-                return self.accounts[who]
-            shown = str(who)
-        else:
-            address = given.address_of(who, self.accounts)
-            for account in self.accounts:
-                if account.address == address:
-                    return account
-            shown = checksum_address(address)
-        raise BadInput(f"{shown} is not one of the {len(self.accounts)} funded accounts")
+        address = address_of(who, self.accounts)
+        for account in self.accounts:
+            if account.address == address:
+                return account
+        raise BadInput(f"{checksum_address(address)} is not one of the {len(self.accounts)} funded accounts")
 
     def send(
         self,
@@ -255,16 +259,16 @@ class Net(ABC):
         Raises Failure with the reason of a revert, or RpcError if the node rejects it.
         """
         account, client = self.account(sender), self._node(node).client
-        target = None if to is None else given.address_of(to, self.accounts)
-        wei, content = given.wei_of(value), given.data_of(data)
-        limit = given.whole_number("gas", gas) if gas else estimate_gas(client, account, target, wei, content, abi)
-        position = client.nonce(account.address) if nonce is None else given.whole_number("nonce", nonce)
+        target = None if to is None else address_of(to, self.accounts)
+        wei, content = wei_of(value), data_of(data)
+        limit = whole_number("gas", gas) if gas else estimate_gas(client, account, target, wei, content, abi)
+        position = client.nonce(account.address) if nonce is None else whole_number("nonce", nonce)
         signed = build(account, self.chain_id, position, suggest_fees(client), limit, target, wei, content)
         return client.send_raw(signed.encode())
 
     def deploy(self, artifact: AnyArtifact, *arguments: Any, sender: Who = 0, node: Which | None = None) -> Contract:
         """Deploy a bundled contract by name, an artifact file, or its JSON. Waits until it is in a block."""
-        compiled = given.artifact_of(artifact)
+        compiled = artifact_of(artifact)
         sent = self.send(sender, None, 0, compiled.creation_data(arguments), node=node, abi=compiled.abi)
         receipt = self.wait_included(sent, node=node)
         address = str(receipt["contractAddress"])
@@ -285,7 +289,7 @@ class Net(ABC):
 
         Raises TimedOut, or Failure if it failed.
         """
-        transaction_hash = given.hash_of(transaction_hash)
+        transaction_hash = hash_of(transaction_hash)
         client = self._node(node).client
         found: list[dict[str, Any]] = []
 
@@ -302,7 +306,7 @@ class Net(ABC):
         return receipt
 
     def wait_height(
-        self, number: int, nodes: Some | None = None, tag: str = "latest", seconds: float | None = None
+        self, number: int, nodes: OneOrMore | None = None, tag: str = "latest", seconds: float | None = None
     ) -> None:
         """Wait until the nodes (default: all running ones) have a latest (or finalized) block of this height."""
         chosen = self._chosen(nodes)
@@ -313,7 +317,7 @@ class Net(ABC):
 
         self.wait_until(reached, seconds, f"{tag} block {number} on {names}")
 
-    def wait_blocks(self, count: int, nodes: Some | None = None, seconds: float | None = None) -> int:
+    def wait_blocks(self, count: int, nodes: OneOrMore | None = None, seconds: float | None = None) -> int:
         """Wait for ``count`` blocks after the present highest head. Returns the number of the last one."""
         chosen = self._chosen(nodes)
         target = max(node.block_number() for node in chosen) + count
@@ -321,7 +325,7 @@ class Net(ABC):
         return target
 
     def wait_finalized(
-        self, what: int | str | bytes | None = None, nodes: Some | None = None, seconds: float | None = None
+        self, what: int | str | bytes | None = None, nodes: OneOrMore | None = None, seconds: float | None = None
     ) -> int:
         """Wait until a block (by number), a transaction (by hash) or the present head is final on the nodes.
 
@@ -332,12 +336,12 @@ class Net(ABC):
             number = max(node.block_number() for node in chosen) if what is None else what
             self.wait_height(number, chosen, "finalized", seconds)
             return number
-        sent = given.hash_of(what)
+        sent = hash_of(what)
         self.wait_included(sent, chosen[0], seconds)
 
         def final() -> bool:
             finalized = min(node.block_number("finalized") for node in chosen)
-            # after that, because the block with it may have been replaced
+            # read the receipt last, because its block may have been replaced meanwhile
             receipt = chosen[0].client.receipt(sent)
             return receipt is not None and int(receipt["blockNumber"], 16) <= finalized
 
@@ -348,11 +352,11 @@ class Net(ABC):
 
     # ---- agreement
 
-    def compare(self, nodes: Some | None = None, tag: str = "latest") -> Comparison:
+    def compare(self, nodes: OneOrMore | None = None, tag: str = "latest") -> Comparison:
         """The block hash and state root of all nodes, at the highest block that all of them have."""
-        return compare([node.client for node in self._chosen(nodes)], [], given.checked_block(tag), self._ask)
+        return compare([node.client for node in self._chosen(nodes)], [], checked_block(tag), self._ask)
 
-    def same_state(self, nodes: Some | None = None, tag: str = "latest", seconds: float | None = None) -> bool:
+    def same_state(self, nodes: OneOrMore | None = None, tag: str = "latest", seconds: float | None = None) -> bool:
         """Whether the nodes reach the same block and state root in this time.
 
         ``seconds=0``: whether they have them now.
@@ -369,7 +373,7 @@ class Net(ABC):
             return False
         return True
 
-    def _chosen(self, nodes: Some | None) -> tuple[Node, ...]:
+    def _chosen(self, nodes: OneOrMore | None) -> tuple[Node, ...]:
         chosen = self.running if nodes is None else self._group(nodes)
         if not chosen and nodes is not None:
             raise BadInput("the list of nodes is empty", "leave it out for all running nodes")
@@ -397,7 +401,7 @@ class Contract:
         wanted = find_function(functions_of(self.artifact.abi), function, len(arguments), self.artifact.name)
         client = self._net._node(node).client
         try:
-            data = client.eth_call(self.address, wanted.call_data(arguments), given.checked_block(tag))
+            data = client.eth_call(self.address, wanted.call_data(arguments), checked_block(tag))
         except RpcError as error:
             raise reverted(error, self.artifact.abi) from None
         if not data and wanted.outputs:

@@ -17,7 +17,7 @@ from evmesh.network.client import Ask, NodeClient, NodeUnreachable, ask_in_turn
 from evmesh.network.cluster.fault_board import ActiveFault, Board
 from evmesh.network.cluster.reports import Reports, heard
 from evmesh.network.failures import BadInput, Disagreement, Failure, TimedOut
-from evmesh.network.faults.kinds import CUTS, GONE_WITH_THE_PROCESS, KINDS, Group
+from evmesh.network.faults.kinds import BYZANTINE, CUTS, GONE_WITH_THE_PROCESS, Group
 from evmesh.network.faults.liar import LIES
 from evmesh.network.faults.vocabulary import FaultAction, Plan
 from evmesh.network.invariants import InvariantViolated
@@ -48,8 +48,7 @@ SETTINGS: Final = (
     *FORK_SETTINGS,
 )
 """The supported settings of the manifest. The others are about files and ports."""
-_BYZANTINE: Final = tuple(name for name, kind in KINDS.items() if kind.is_byzantine)
-_WITHOUT_PROCESS: Final = ("slow-node", "lost-disk", "torn-log")
+_NEED_NO_PROCESS: Final = ("slow-node", "lost-disk", "torn-log")
 """The faults that a stopped node can get."""
 
 
@@ -164,21 +163,21 @@ class SimulatedNet(Net):
             self._begin_on(name, dataclasses.replace(fault, targets=(name,)))
 
     def _begin_on(self, name: str, fault: FaultAction) -> None:
-        """Start a fault on one node, by the rules that processes have (``cluster/fault_hands.py``)."""
+        """Start a fault on one node, as ``cluster/fault_hands.py`` does on a process."""
         if fault.kind == "restart":
             self._stop_and_start(name)
             return
         if fault.what.is_byzantine or fault.kind == "kill-between-effects":
             if name not in self.simulation.live():
                 self._restart(self[name])
-        elif fault.kind not in _WITHOUT_PROCESS and not self._is_up(name):
+        elif fault.kind not in _NEED_NO_PROCESS and not self._is_up(name):
             raise Failure(f"{name} is not running", "restart() starts it")
         if fault.kind == "crash":
             self._end_on(name, ["pause"])
-        self._end_on(name, _BYZANTINE if fault.what.is_byzantine else [fault.kind])
+        self._end_on(name, BYZANTINE if fault.what.is_byzantine else [fault.kind])
         self._driver.begin(fault)
         if fault.kind == "amnesia":
-            self._wait_runs(name)
+            self._wait_until_running(name)
 
     def end(self, fault: FaultAction) -> None:
         """End a fault. Raises Failure."""
@@ -186,26 +185,26 @@ class SimulatedNet(Net):
             self._driver.end(fault)
             return
         for name in fault.targets:
-            self._end_on(name, _BYZANTINE if fault.what.is_byzantine else [fault.kind])
+            self._end_on(name, BYZANTINE if fault.what.is_byzantine else [fault.kind])
 
     def _end_on(self, name: str, kinds: Sequence[str]) -> None:
         """End the faults of these kinds on a node. If that starts the node, wait until it answers."""
         was_up = self._is_up(name)
         ended = [fault for fault in self._driver.on if fault.kind in kinds and name in fault.targets]
         if was_up and name not in self.simulation.nodes and any(fault.kind == "full-disk" for fault in ended):
-            self.simulation.crash(name)  # it is shutting down, and the end of the fault only starts a stopped node
+            self.simulation.crash(name)  # it is still shutting down, and the driver would not start it again
             was_up = False
         for fault in ended:
             self._driver.end(fault)
         if self._is_up(name) and not was_up:
-            self._wait_runs(name)
+            self._wait_until_running(name)
         elif name in self.simulation.live() and any(fault.kind == "silent-voter" for fault in ended):
-            self._stop_and_start(name)  # its engine takes the dropped votes for sent, and would wait for them forever
+            self._stop_and_start(name)  # only a restart makes its engine send the votes that the lie dropped
 
     def _is_up(self, name: str) -> bool:
         return self.simulation.world.machines[name].is_up
 
-    def _wait_runs(self, name: str) -> None:
+    def _wait_until_running(self, name: str) -> None:
         self.wait_until(lambda: name in self.simulation.live(), what=f"{name} runs")
 
     def _stop_and_start(self, name: str) -> None:
@@ -231,11 +230,11 @@ class SimulatedNet(Net):
         self._end_on(node.name, GONE_WITH_THE_PROCESS)
         if not self._is_up(node.name):
             self.simulation.start(node.name)
-        self._wait_runs(node.name)
+        self._wait_until_running(node.name)
 
     def honest(self, which: Which) -> None:
         """Make a lying node honest again."""
-        self._end_on(self[which].name, _BYZANTINE)
+        self._end_on(self[which].name, BYZANTINE)
 
     def wait_connected(self) -> None:
         """Wait until each node is connected to all others. Raises TimedOut."""

@@ -11,7 +11,6 @@ from functools import partial
 from typing import Any, Final
 
 from evmesh.network.cluster import fault_hands, fault_words, lies
-from evmesh.network.cluster.fault_board import ActiveFault
 from evmesh.network.cluster.process import ProcessRecord
 from evmesh.network.cluster.reorg import bring_about, check_depth, sides_of
 from evmesh.network.cluster.reports import braced, listed, take_reports
@@ -92,8 +91,8 @@ class Actions:
         if not faults and not clear:
             raise BadInput("set a delay or a loss", "or clear the link")
         between = [(source, target)] if one_way else [(source, target), (target, source)]
-        fault_hands.spoil(self._run, between, faults, clear=True)
-        told = "; ".join(str(ActiveFault(fault, 0)) for fault in faults)
+        board = fault_hands.spoil(self._run, between, faults, clear=True)
+        told = "; ".join(str(active) for active in board.faults if active.action in faults)
         return told or f"no fault on {source} {'->' if one_way else '<->'} {target}"
 
     def _signal(self, send: Callable[[RunDirectory, str], ProcessRecord], done: str, wanted: Mapping[str, Any]) -> str:

@@ -83,6 +83,7 @@ class FaultDriver:
 
     def _steer_liars(self, name: str) -> None:
         """Make a node tell the lies that are in effect, and no others."""
+        # The Python API starts lies that the scenario does not have. Each one uses the node's liar of its kind.
         planned = self.scenario.faults.actions
         unplanned = {on.kind: on for on in self._on if name in on.targets and on not in planned}
         for action, liar in self._steered[name].liars:
