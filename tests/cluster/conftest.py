@@ -37,6 +37,7 @@ CAMPAIGNS = (
     "test_forked_state.py",
     "test_hardfork.py",
     "test_installed.py",
+    "test_known_transactions.py",
     "test_load.py",
     "test_other_clients.py",
     "test_page.py",
