@@ -126,15 +126,12 @@ def _bft_stalled(reports: Reports) -> Answer:
         headline = f"{_IDLE[reports.mining]}: #{best.number('head')} is the newest (engine {reports.engine})."
         return _going_on(reports, best, headline, "", behind)
     slower = _slower(reports)
-    usual_ms = max(reports.block_time_ms, reports.pace_ms or 0)
-    patience_ms = PATIENCE_BLOCKS * usual_ms + PATIENCE_MS
-    if came_ms and quiet_ms < patience_ms:
+    if came_ms and quiet_ms < _patience_ms(reports):
         ago = _seconds(quiet_ms)
         headline = f"Blocks are decided{slower}: #{head} {ago} ago, final at once (engine {reports.engine})."
         return _going_on(reports, best, headline, slower, behind)
-    if reports.running_ms is not None and reports.running_ms < patience_ms and not reports.board.lasting:
-        headline = f"The nodes started {_seconds(reports.running_ms)} ago and are about to decide #{height}."
-        return _going_on(reports, best, headline, "", behind)
+    if started := _just_started(reports):
+        return _going_on(reports, best, f"{started} and are about to decide #{height}.", "", behind)
     weights = reports.weights()
     voters = [name for name, weight in weights.items() if weight]
     views = [_bft_view(reports, report, height, voters) for report in reports.answering if report.number(mark) == head]
@@ -148,6 +145,17 @@ def _bft_stalled(reports: Reports) -> Answer:
     what = "decision" if reports.on_demand else "block"
     headline = f"No {what} since #{head}{ages}: #{height} lacks votes."
     return Answer(False, headline, tuple(votes), tuple(causes), needed, "stopped")
+
+
+def _patience_ms(reports: Reports) -> int:
+    return PATIENCE_BLOCKS * max(reports.block_time_ms, reports.pace_ms or 0) + PATIENCE_MS
+
+
+def _just_started(reports: Reports) -> str:
+    """A text if the nodes have had no time for a block yet and there is no fault, else empty."""
+    if reports.running_ms is None or reports.running_ms >= _patience_ms(reports) or reports.board.lasting:
+        return ""
+    return f"The nodes started {_seconds(reports.running_ms)} ago"
 
 
 def _came_ms(reports: Reports, mark: str, head: int) -> int:
@@ -212,6 +220,8 @@ def _pos_stalled(reports: Reports) -> Answer:
     if gap <= max(2, 2 * (reports.pace_ms or 0) // reports.block_time_ms, _usual_gap(reports, unheard)):
         slower = _slower(reports) or (f" slowly, {listed(unheard)} propose none" if gap > 2 else "")
         return _going_on(reports, best, f"Blocks come{slower}: {where}.", slower, behind)
+    if started := _just_started(reports):
+        return _going_on(reports, best, f"{started} and are about to propose #{best.number('head') + 1}.", "", behind)
     absent = [report.name for report in reports.nodes if not report.answers] + behind
     proposer = reports.name_of(facts.get("proposer"))
     headline = f"No block for {gap} slots: the newest is {where}; the next proposer is {proposer}."

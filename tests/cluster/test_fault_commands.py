@@ -136,7 +136,9 @@ def test_the_link_process_may_die_too(cluster):
     [
         (["partition", "n0", "/", "n9"], 2, "n0, n1, n2, n3"),
         (["partition", "n0", "/", "n1"], 2, "--bridge n2,n3"),
+        (["partition", "n0", "/", "n1"], 2, "the groups leave out n2, n3"),
         (["partition", "n0,n1", "/", "n1,n2,n3"], 2, "--bridge n1"),
+        (["partition", "n0,n1,n2", "/", "n1,n2,n3"], 2, "error: n1 is in two groups"),
         (["link", "n0", "n0", "--delay", "1s"], 2, "same node"),
         (["link", "n0", "n1", "--delay", "200"], 2, "200ms"),
         (["link", "n0", "n1", "--loss", "120%"], 2, "between 0% and 100%"),

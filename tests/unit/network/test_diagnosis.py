@@ -10,7 +10,9 @@ from evmesh.network.cluster.diagnosis import why_not_final, why_stalled
 from evmesh.network.cluster.fault_board import Board
 from evmesh.network.cluster.node_flaws import Flaws
 from evmesh.network.cluster.pending import why_waits
+from evmesh.network.cluster.reorg import check_depth
 from evmesh.network.cluster.reports import NodeReport, Reports, listed
+from evmesh.network.failures import BadInput
 from evmesh.network.faults.vocabulary import FaultAction
 
 NAMES = ("n0", "n1", "n2", "n3")
@@ -226,6 +228,23 @@ def pos_node(name, epoch, final_epoch, votes, missing=(), tree=(), head="0xh"):
         "tree": tree,
     }
     return NodeReport(name, "running", status, consensus)
+
+
+def test_slots_in_which_the_network_was_down_are_no_standstill():
+    nodes = [pos_node(name, 9, 7, {}) for name in NAMES]
+    nodes = [replace(node, consensus={**node.consensus, "slot": 50}) for node in nodes]
+    resumed = replace(reports(nodes, engine="pos"), running_ms=800)
+    answer = why_stalled(resumed)
+    assert (answer.well, answer.lines()) == (True, ["The nodes started 0.8 s ago and are about to propose #10."])
+    assert "No block for 32 slots" in why_stalled(replace(resumed, running_ms=5_000)).headline
+    assert not why_stalled(replace(resumed, board=on("partition", "n0", "n1"))).well
+
+
+@pytest.mark.parametrize(("final", "hint"), [(7, "try evmesh reorg --depth 2"), (9, "wait for the next block")])
+def test_a_refused_reorg_suggests_only_a_possible_depth(final, hint):
+    with pytest.raises(BadInput) as refused:
+        check_depth(reports([pos_node(name, 9, final, {}) for name in NAMES], engine="pos"), 3)
+    assert refused.value.hint == hint
 
 
 def test_pos_without_finality():
