@@ -52,6 +52,9 @@ class RpcError(Failure):
 class NodeClient:
     """A client for one node. Several threads can use it."""
 
+    hint = "evmesh status shows which nodes run, evmesh restart NODE starts one again"
+    """What users can do if the node does not answer."""
+
     def __init__(self, url: str, name: str = "", timeout_seconds: float = TIMEOUT_SECONDS) -> None:
         parts = urlsplit(url)
         if parts.scheme != "http" or not parts.hostname:
@@ -183,8 +186,7 @@ class NodeClient:
                 stale = isinstance(error, http.client.RemoteDisconnected | ConnectionResetError | BrokenPipeError)
                 if kept is None or attempt or not stale:
                     raise NodeUnreachable(
-                        f"{self.name} does not answer at {self.url}: {str(error) or type(error).__name__}",
-                        "evmesh status shows which nodes run, evmesh restart NODE starts one again",
+                        f"{self.name} does not answer at {self.url}: {str(error) or type(error).__name__}", self.hint
                     ) from error
             except BaseException:
                 connection.close()  # an interrupted connection cannot be used again

@@ -8,7 +8,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from typing import Any, Self
+from typing import Any, Final, Self
 
 from evmesh.network.accounts import Account, checksum_address
 from evmesh.network.client import Ask, RpcError, ask_all
@@ -44,6 +44,9 @@ Which = Node | int | str
 OneOrMore = Iterable[Which] | Which
 """Several nodes, or one."""
 
+CLOSED: Final = "the network is closed"
+CLOSED_HINT: Final = "use it inside its with block, or before close()"
+
 
 class Net(ABC):
     """A running network, as a context manager.
@@ -55,6 +58,8 @@ class Net(ABC):
     """The default time limit of methods that wait."""
     _ask: Ask = staticmethod(ask_all)
     _closed = False
+    _keep = False
+    """Whether its files stay after ``close``."""
 
     def __init__(self, nodes: Sequence[Node], accounts: Sequence[Account], chain_id: int) -> None:
         self.nodes = tuple(nodes)
@@ -106,6 +111,7 @@ class Net(ABC):
     def _wait_or_say(
         self, condition: Callable[[], bool], seconds: float | None, what: str, transaction_hash: str | None = None
     ) -> None:
+        self._check_open()
         try:
             self._wait(condition, self.wait_seconds if seconds is None else seconds, what)
         except TimedOut as late:
@@ -153,6 +159,7 @@ class Net(ABC):
 
     def restart(self, which: Which, wait: bool = True) -> None:
         """Restart a node, after killing it if it runs. With ``wait`` wait until it has the head of the others."""
+        self._check_open()
         node = self[which]
         self._restart(node)
         others = [other for other in self.running if other is not node]
@@ -175,7 +182,15 @@ class Net(ABC):
         """Stop everything. With ``check`` raises Disagreement if the network has broken a rule."""
         if not self._closed:
             self._closed = True
+            if not self._keep:
+                for node in self.nodes:
+                    node.client.hint = f"{CLOSED}; {CLOSED_HINT}"
             self._close(check)
+
+    def _check_open(self) -> None:
+        """Raises Failure after ``close``. With ``keep`` the nodes can be started again."""
+        if self._closed and not self._keep:
+            raise Failure(CLOSED, CLOSED_HINT)
 
     @abstractmethod
     def _close(self, check: bool) -> None:
@@ -205,6 +220,7 @@ class Net(ABC):
 
         ``net.fault("delay", "n0", delay_ms=200)``, ``net.fault("clock-offset", 2, offset_ms=-3000)``
         """
+        self._check_open()
         fault = action(kind, [self[target].name for target in targets], **parameters)
         self.begin(fault)
         return fault
@@ -219,6 +235,7 @@ class Net(ABC):
 
     def resume(self, which: Which) -> None:
         """Continue a paused node."""
+        self._check_open()
         self.end(action("pause", [self[which].name]))
 
     def byz(self, which: Which, kind: str, share: float = 1.0) -> None:
@@ -378,6 +395,7 @@ class Net(ABC):
         if not chosen and nodes is not None:
             raise BadInput("the list of nodes is empty", "leave it out for all running nodes")
         if not chosen:
+            self._check_open()
             raise Failure("no node runs", "start one with restart()")
         return chosen
 

@@ -72,17 +72,21 @@ class ProcessNet(Net):
 
     def begin(self, fault: FaultAction) -> None:
         """Start a fault. Raises Failure."""
+        self._check_open()
         fault_hands.begin(self.run, fault)
 
     def end(self, fault: FaultAction) -> None:
         """End a fault. Raises Failure."""
+        self._check_open()
         fault_hands.end(self.run, fault)
 
     def _cut(self, faults: Sequence[FaultAction]) -> None:
+        self._check_open()
         fault_hands.cut(self.run, faults, "")
 
     def heal(self) -> None:
         """End all faults of connections: cuts, delays, losses. For killed nodes use ``restart``."""
+        self._check_open()
         fault_hands.heal(self.run)
 
     def _restart(self, node: Node) -> None:
@@ -92,6 +96,7 @@ class ProcessNet(Net):
 
     def honest(self, which: Which) -> None:
         """Make a lying node honest again."""
+        self._check_open()
         fault_hands.end_lies(self.run, self[which].name)
 
     def newest(self, lines: int = LOG_LINES) -> str:

@@ -55,6 +55,8 @@ _NEED_NO_PROCESS: Final = ("slow-node", "lost-disk", "torn-log")
 class SimulatedClient(NodeClient):
     """Calls a node's JSON-RPC dispatcher directly, without a socket."""
 
+    hint = "it was killed or paused; use restart() or resume()"
+
     def __init__(self, net: SimulatedNet, name: str) -> None:
         super().__init__("http://simulated", name)
         self._net = net
@@ -109,7 +111,7 @@ class SimulatedNet(Net):
     def exchange(self, name: str, body: bytes | None) -> tuple[int, bytes]:
         """A node's response to a request body. Raises NodeUnreachable."""
         if name not in self.simulation.live():
-            raise NodeUnreachable(f"{name} does not answer", "it was killed or paused; use restart() or resume()")
+            raise NodeUnreachable(f"{name} does not answer", self[name].client.hint)
         if body is None:
             return 200, b"ok"
         self._note_sent(body)
@@ -150,6 +152,7 @@ class SimulatedNet(Net):
 
     def sleep(self, seconds: float) -> None:
         """Let virtual time pass."""
+        self._check_open()
         self._judged(lambda: self.simulation.run_for(round(1000 * seconds)))
 
     def begin(self, fault: FaultAction) -> None:
@@ -174,6 +177,8 @@ class SimulatedNet(Net):
             raise Failure(f"{name} is not running", "restart() starts it")
         if fault.kind == "crash":
             self._end_on(name, ["pause"])
+        elif fault.kind == "clock-offset":
+            self._correct_clock(name, ["clock-offset", "clock-jump"])
         self._end_on(name, BYZANTINE if fault.what.is_byzantine else [fault.kind])
         self._driver.begin(fault)
         if fault.kind == "amnesia":
@@ -185,7 +190,15 @@ class SimulatedNet(Net):
             self._driver.end(fault)
             return
         for name in fault.targets:
+            if fault.what.group is Group.CLOCK and fault.what.lasts:
+                self._correct_clock(name, ["clock-offset", "clock-jump", "clock-drift"])
             self._end_on(name, BYZANTINE if fault.what.is_byzantine else [fault.kind])
+
+    def _correct_clock(self, name: str, kinds: Sequence[str]) -> None:
+        """End these faults, and undo the jumps, which stay after their end."""
+        self._end_on(name, kinds)
+        if jumped_ms := self.simulation.world.machines[name].offset_ms:
+            self.simulation.world.jump_clock(name, -jumped_ms)
 
     def _end_on(self, name: str, kinds: Sequence[str]) -> None:
         """End the faults of these kinds on a node. If that starts the node, wait until it answers."""

@@ -3,7 +3,11 @@
 import pytest
 
 from evmesh import Network
+from evmesh.network.cluster.fault_hands import steering_of
 from evmesh.network.failures import Failure
+from evmesh.network.lab.processes import ProcessNet
+
+HOUR_MS = 3_600_000
 
 
 @pytest.fixture(params=["processes", "simulator"])
@@ -74,3 +78,40 @@ def test_a_paused_node_does_not_count_as_running(net):
     assert net[0] not in net.running
     net.resume(0)
     assert net[0] in net.running
+
+
+def test_a_closed_network_says_that_it_is_closed(net):
+    counter = net.deploy("Counter")
+    net.close()
+    for use in (
+        net.send,
+        net.same_state,
+        net[0].block_number,
+        lambda: counter.read("number"),
+        lambda: net.send(node=0),
+        lambda: net.kill(0),
+        lambda: net.resume(0),
+        lambda: net.restart(0),
+        lambda: net.byz(0, "silent"),
+        lambda: net.wait_height(99, [0]),
+        lambda: net.wait_until(lambda: False),
+    ):
+        with pytest.raises(Failure, match="the network is closed"):
+            use()
+    assert net.running == ()
+    assert net.newest()
+
+
+def test_an_offset_replaces_earlier_jumps_and_its_end_corrects_the_clock(net):
+    def hours_ahead():
+        if isinstance(net, ProcessNet):
+            return steering_of(net.run, "n0")[0] / HOUR_MS
+        return net.simulation.world.machines["n0"].offset_ms / HOUR_MS
+
+    net.fault("clock-jump", 0, by_ms=HOUR_MS)
+    offset = net.fault("clock-offset", 0, offset_ms=2 * HOUR_MS)
+    assert (hours_ahead(), faults_on(net)) == (2, ["clock-offset"])
+    net.fault("clock-jump", 0, by_ms=HOUR_MS)
+    assert hours_ahead() == 3
+    net.end(offset)
+    assert (hours_ahead(), faults_on(net)) == (0, [])
