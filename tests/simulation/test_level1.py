@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from dataclasses import replace
 
 import pytest
 
@@ -10,12 +11,14 @@ from evmesh.network.faults.vocabulary import FaultAction, Plan
 from evmesh.network.invariants import Invariant, InvariantViolated
 from evmesh.network.simulator.choosing import chosen_scenario
 from evmesh.network.simulator.level1 import Level1Run, WiredSimulation
+from evmesh.network.simulator.level2 import recovery_ms
 from evmesh.network.simulator.runs import EXCEPTION, run
 from evmesh.network.simulator.scenario import Scenario
 from evmesh.network.simulator.swarm import drawn_scenario
 from evmesh.node.consensus.bft import head_start
 from evmesh.node.consensus.bft.round_machine import RoundMachine
 from evmesh.node.consensus.journal import Journal
+from evmesh.node.consensus.pos import justification
 from evmesh.node.consensus.pos.core import PosEngine
 
 SEEDS = int(os.environ.get("LEVEL1_SEEDS", "6"))
@@ -55,6 +58,29 @@ def test_drawn_seeds_in_which_small_blocks_get_a_head_start(monkeypatch: pytest.
         assert result.violation is None, f"seed {seed}: {result.violation}"
         assert result.judged_progress
     assert sum(early) >= BLOCK, "only some scenarios have transactions"
+
+
+def with_a_long_split(engine: str, seed: int) -> Scenario:
+    """A drawn scenario in which two halves are apart for many epochs. Drawn splits end before a half could finalize."""
+    drawn = drawn_scenario(engine, seed, 4, 120_000)
+    drawn = replace(drawn, until_ms=drawn.calm_ms + recovery_ms(drawn))
+    others = [action for action in drawn.faults.actions if action.kind != "partition"]
+    return replace(drawn, faults=Plan((*others, FaultAction(5000, "partition", ("n0", "n1"), {}, drawn.calm_ms))))
+
+
+@pytest.mark.parametrize("engine", ["bft", "pos"])
+@pytest.mark.parametrize("seed", range(SEEDS))
+def test_drawn_seeds_with_a_long_split(engine: str, seed: int) -> None:
+    result = run(1, with_a_long_split(engine, seed))
+    assert result.violation is None, str(result.violation)
+    assert result.judged_progress
+
+
+def test_halves_that_both_finalize_are_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(justification, "is_supermajority", lambda weight, total: 2 * weight >= total)
+    violation = run(1, with_a_long_split("pos", 0)).violation
+    assert violation is not None
+    assert violation.kind == "unaccountable fork"
 
 
 NAMED = {
