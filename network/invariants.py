@@ -23,6 +23,7 @@ Level 1 of the simulator also checks these:
 
 from __future__ import annotations
 
+import math
 from collections.abc import Container, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from enum import Enum
@@ -285,6 +286,10 @@ class Judge:
         """The lowest height at which a node has this transaction."""
         found = [facts.included_at[transaction] for facts in self._nodes.values() if transaction in facts.included_at]
         return min(found, default=None)
+
+    def is_final(self, transaction: bytes) -> bool:
+        """Whether a node has this transaction in a finalized block."""
+        return any(facts.included_at.get(transaction, math.inf) <= facts.finalized for facts in self._nodes.values())
 
     def check_progress(self, before: Mapping[str, int], nodes: Iterable[str], blocks: int, within_ms: int) -> None:
         """Check that each node has finalized ``blocks`` more than in ``before``.

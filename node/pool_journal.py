@@ -9,6 +9,9 @@ them:
 Only transactions that clients sent to this node are written; peers keep their own. A record is written before the
 client gets the hash. At each start, and when the file has doubled, it is written anew with the waiting transactions
 only. At a start the pool checks all transactions again. An incomplete record at the end is dropped.
+
+A transaction that a reorganisation puts back into the pool may no longer have a record. If all nodes that have it
+crash then, its sender must send it again.
 """
 
 from __future__ import annotations

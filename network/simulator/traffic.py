@@ -1,10 +1,13 @@
-"""Users of a simulated cluster: signed transactions, sent by JSON-RPC without a socket, and repeated until included.
+"""Users of a simulated cluster: signed transactions, sent by JSON-RPC without a socket, and repeated until final.
 
     seed ──> Traffic: transfers, and calls of a counter ──> eth_sendRawTransaction at a live node
                       not included after a while: the same bytes again, at another node
 
 Each account has one user, who sends with consecutive nonces and repeats what a crashed node lost. On another chain's
 state, users also repeat the calls of its last block, so that real contracts run.
+
+After a reorganisation the nodes must put a transaction back into their pools. So users repeat one that was in a block
+only if a node has restarted: it may have been the only one that had it.
 """
 
 from __future__ import annotations
@@ -49,6 +52,9 @@ def _calls_in(state: StateReader) -> list[tuple[Address, bytes, int]]:
 class _Sent:
     transaction: Transaction
     at_ms: int
+    starts: int
+    """How often nodes had been started when it was sent."""
+    was_included: bool = False
 
 
 class Traffic:
@@ -106,21 +112,22 @@ class Traffic:
 
     def _send(self, transaction: Transaction) -> None:
         self.sent[transaction.hash] = transaction
-        self._waiting[transaction.hash] = _Sent(transaction, self._simulation.now_ms)
-        self._submit(transaction)
-
-    def _submit(self, transaction: Transaction) -> None:
+        self._waiting[transaction.hash] = _Sent(transaction, self._simulation.now_ms, self._starts())
         live = self._simulation.live()
         if live:
             self._simulation.submit(live[self._draw(len(live))], transaction)
 
     def _repeat(self) -> None:
-        now_ms = self._simulation.now_ms
+        now_ms, starts = self._simulation.now_ms, self._starts()
         for transaction_hash, entry in list(self._waiting.items()):
             if now_ms - entry.at_ms < RESEND_MS:
                 continue
-            if self._simulation.is_included(transaction_hash):
+            if self._simulation.judge.is_final(transaction_hash):
                 del self._waiting[transaction_hash]
-            else:
-                entry.at_ms = now_ms
-                self._submit(entry.transaction)
+            elif self._simulation.is_included(transaction_hash):
+                entry.was_included = True
+            elif not entry.was_included or starts > entry.starts:
+                self._send(entry.transaction)
+
+    def _starts(self) -> int:
+        return sum(machine.runs for machine in self._simulation.world.machines.values())

@@ -2,18 +2,25 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
 
+from evmesh.network.faults.vocabulary import FaultAction, Plan
 from evmesh.network.simulator.blueprint import make_blueprint
+from evmesh.network.simulator.choosing import chosen_scenario
+from evmesh.network.simulator.runs import run
+from evmesh.network.simulator.scenario import Scenario
 from evmesh.network.simulator.simulation import Simulation
 from evmesh.network.simulator.traffic import FEES, Traffic
 from evmesh.network.wallet import build
+from evmesh.node import node as node_module
 from evmesh.node.consensus import sending
 from evmesh.node.consensus.engine import SendDecided, SendStored
 from evmesh.node.consensus.pos.exchange import WaitingBlocks
 from evmesh.node.consensus.pos.messages import decode
+from evmesh.node.pool_follows import follow_head
 from evmesh.node.types import transactions
 from evmesh.node.types.transactions import Transaction
 
@@ -273,3 +280,22 @@ def test_an_answer_has_only_the_blocks_that_fit(room: int, count: int, monkeypat
         monkeypatch.setattr(sending, "PAYLOAD_BYTES_MAX", 100)
         sender.send_decided(SendDecided(b"peer", 1, 4))
         assert len(sent) == 2 * count, "no frame has room for such a block"
+
+
+def with_a_lone_branch(*more: FaultAction) -> Scenario:
+    """n2 is cut off, and puts the transactions that it gets into blocks of its own."""
+    plan = Plan((FaultAction(2000, "partition", ("n2",), {}, 30_000), *more))
+    return chosen_scenario("pos", 2, 1, 4, None, plan)
+
+
+def test_users_repeat_what_was_lost_with_a_branch() -> None:
+    result = run(2, with_a_lone_branch(FaultAction(25_000, "lost-disk", ("n2",), {}, 27_000)))
+    assert (result.violation, result.judged_progress) == (None, True)
+
+
+def test_a_pool_that_does_not_take_back_reverted_transactions_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    assert run(2, with_a_lone_branch()).violation is None
+    monkeypatch.setattr(
+        node_module, "follow_head", lambda pool, chain, news: follow_head(pool, chain, replace(news, removed=()))
+    )
+    assert "transactions are in no chain" in str(run(2, with_a_lone_branch()).violation)
