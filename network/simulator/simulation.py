@@ -376,7 +376,10 @@ class Simulation:
 
         context = Context()
         context.run(NODE.set, self.world.machines[name].owner)
-        self.keep(self.world.loop.create_task(make(), name=f"requests/{name}", context=context))
+        task = self.world.loop.create_task(make(), name=f"requests/{name}", context=context)
+        # else Python warns that it was never awaited, if the task is cancelled before its first step
+        task.add_done_callback(lambda _: requests.close(), context=Context())
+        self.keep(task)
 
     def is_included(self, transaction_hash: bytes) -> bool:
         """Whether some node's chain has the transaction."""

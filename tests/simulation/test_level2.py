@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import subprocess
 import sys
@@ -233,3 +234,14 @@ def test_waiting_transactions_outlast_all_nodes() -> None:
         simulation.start()
         simulation.run_for(20_000)
         assert all(simulation.is_included(one) for one in waiting)
+
+
+def test_a_request_in_the_last_moment_leaves_no_warning(recwarn: pytest.WarningsRecorder) -> None:
+    with Simulation(seed=1) as simulation:
+        simulation.start()
+        assert simulation.run_until_height(1)
+        simulation.begin("n0", simulation.ask("n0", "eth_blockNumber"))
+        simulation.crash("n0")
+    del simulation
+    gc.collect()
+    assert [str(one.message) for one in recwarn if one.category is RuntimeWarning] == []
