@@ -195,7 +195,7 @@ class SimulatedNet(Net):
             self._end_on(name, BYZANTINE if fault.what.is_byzantine else [fault.kind])
 
     def _correct_clock(self, name: str, kinds: Sequence[str]) -> None:
-        """End these faults, and undo the jumps, which stay after their end."""
+        """End these faults, and undo all jumps: the driver does not undo a jump when it ends one."""
         self._end_on(name, kinds)
         if jumped_ms := self.simulation.world.machines[name].offset_ms:
             self.simulation.world.jump_clock(name, -jumped_ms)

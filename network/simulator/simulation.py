@@ -377,7 +377,7 @@ class Simulation:
         context = Context()
         context.run(NODE.set, self.world.machines[name].owner)
         task = self.world.loop.create_task(make(), name=f"requests/{name}", context=context)
-        # else Python warns that it was never awaited, if the task is cancelled before its first step
+        # a task that is cancelled before its first step never awaits the requests, and Python would warn of that
         task.add_done_callback(lambda _: requests.close(), context=Context())
         self.keep(task)
 

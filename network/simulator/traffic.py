@@ -6,8 +6,8 @@
 Each account has one user, who sends with consecutive nonces and repeats what a crashed node lost. On another chain's
 state, users also repeat the calls of its last block, so that real contracts run.
 
-After a reorganisation the nodes must put a transaction back into their pools. So users repeat one that was in a block
-only if a node has restarted: it may have been the only one that had it.
+After a reorganisation the nodes must put a transaction back into their pools. So users repeat a transaction that was
+in a block only after a restart, because the restarted node may have had the only copy.
 """
 
 from __future__ import annotations
@@ -52,8 +52,9 @@ def _calls_in(state: StateReader) -> list[tuple[Address, bytes, int]]:
 class _Sent:
     transaction: Transaction
     at_ms: int
+    """When its user last sent it, or last found it in a block."""
     starts: int
-    """How often nodes had been started when it was sent."""
+    """The number of node starts before it was last sent."""
     was_included: bool = False
 
 
@@ -125,7 +126,7 @@ class Traffic:
             if self._simulation.judge.is_final(transaction_hash):
                 del self._waiting[transaction_hash]
             elif self._simulation.is_included(transaction_hash):
-                entry.was_included = True
+                entry.was_included, entry.at_ms = True, now_ms
             elif not entry.was_included or starts > entry.starts:
                 self._send(entry.transaction)
 

@@ -136,7 +136,7 @@ def test_the_link_process_may_die_too(cluster):
     [
         (["partition", "n0", "/", "n9"], 2, "n0, n1, n2, n3"),
         (["partition", "n0", "/", "n1"], 2, "--bridge n2,n3"),
-        (["partition", "n0", "/", "n1"], 2, "the groups leave out n2, n3"),
+        (["partition", "n0", "/", "n2"], 2, "the groups leave out n1, n3"),
         (["partition", "n0,n1", "/", "n1,n2,n3"], 2, "--bridge n1"),
         (["partition", "n0,n1,n2", "/", "n1,n2,n3"], 2, "error: n1 is in two groups"),
         (["link", "n0", "n0", "--delay", "1s"], 2, "same node"),

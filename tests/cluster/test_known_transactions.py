@@ -20,28 +20,28 @@ def test_lies_with_known_transactions_are_refused(start_network, monkeypatch):
     )
     net.byz("n3", "wrong-root")  # starts that program, and tells the judge that n3 lies
 
-    def sent(nonce):
+    def send(nonce):
         transaction = build(net.accounts[0], net.chain_id, nonce, FEES, 21_000, net.accounts[1].address, 1)
         net[0].client.send_raw(transaction.encode())
         return transaction
 
-    def is_refused(transactions, reason, root=True):
+    def expect_refusal(transactions, reason, root=True):
         written = net.run.node_dir("n3") / "next-lie.json"
         written.write_text(json.dumps({"raw": [one.encode().hex() for one in transactions], "root": root}))
         written.replace(written.with_name(liar.LIE_FILE))
         logs = [net.run.log_file(node.name) for node in honest]
         net.wait_until(lambda: all(reason in log.read_text("utf-8") for log in logs), what=reason)
 
-    included = sent(0)
+    included = send(0)
     net.wait_finalized(included.hash)
-    queued = [sent(5 + step) for step in range(TRANSACTIONS_MIN)]  # enough for a compact proposal
+    queued = [send(5 + step) for step in range(TRANSACTIONS_MIN)]  # enough for a compact proposal
     net.wait_until(lambda: all(node.rpc("txpool_status")["queued"] == hex(len(queued)) for node in honest))
 
-    is_refused([included], "NONCE_MISMATCH_TOO_LOW")
-    is_refused(queued, "NONCE_MISMATCH_TOO_HIGH")
+    expect_refusal([included], "NONCE_MISMATCH_TOO_LOW")
+    expect_refusal(queued, "NONCE_MISMATCH_TOO_HIGH")
     mirrored = replace(queued[0], s=ORDER - queued[0].s, y_parity=1 - queued[0].y_parity)  # EIP-2 forbids it
-    is_refused([mirrored], "INVALID_SIGNATURE_VRS")
-    is_refused(queued, "the block's body does not belong to its header", root=False)
+    expect_refusal([mirrored], "INVALID_SIGNATURE_VRS")
+    expect_refusal(queued, "the block's body does not belong to its header", root=False)
     net.wait_blocks(2, honest)
     assert net.same_state(honest)
     assert [node.nonce(0) for node in honest] == [1, 1, 1]
