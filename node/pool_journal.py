@@ -3,24 +3,25 @@
 ``transactions.rlp`` next to the database has one record for each transaction, in the order in which the pool accepted
 them:
 
-    rlp([local, transaction])    local: 1; empty in older files, for transactions from peers
+    rlp([local, transaction])    local: 1 if a client of this node is the sender; otherwise empty
                                  transaction: as in eth_sendRawTransaction, with its blobs if it has some
 
-Only transactions that clients sent to this node are written; peers keep their own. A record is written before the
-client gets the hash. At each start, and when the file has doubled, it is written anew with the waiting transactions
-only. At a start the pool checks all transactions again. An incomplete record at the end is dropped.
+The node writes the transactions that clients send to it, before the client gets the hash; peers keep their own. It also
+writes those that a reorganisation puts back into the pool, because no node may have a record of them any more. That
+follows the write of the new head: a crash between the two loses this node's copy.
 
-A transaction that a reorganisation puts back into the pool may no longer have a record. If all nodes that have it
-crash then, its sender must send it again.
+At each start, and when the file has doubled, it is written anew with the waiting transactions only. At a start the pool
+checks all transactions again. An incomplete record at the end is dropped.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Final
+from collections.abc import Callable, Sequence
+from typing import Final, NamedTuple
 
 from evmesh.node.chain.chain import Chain
 from evmesh.node.primitives import rlp
+from evmesh.node.primitives.scalars import Hash32
 from evmesh.node.runtime.workers import Workers
 from evmesh.node.storage.append_file import AppendFile
 from evmesh.node.telemetry.logs import Log
@@ -34,11 +35,15 @@ FILE_NAME: Final = "transactions.rlp"
 GROWTH_BYTES: Final = 512 * 1024
 """The file must have grown by at least this before it is written anew."""
 
-_Waiting = tuple[bool, Transaction, Sidecar | None]
+
+class _Record(NamedTuple):
+    local: bool
+    tx: Transaction
+    sidecar: Sidecar | None
 
 
 class PoolJournal:
-    """Writes each transaction that the pool accepts, after ``restore``."""
+    """Writes local and returned transactions when the pool accepts them, after ``restore``."""
 
     def __init__(self, file: AppendFile, pool: TxPool, chain: Chain, workers: Workers, log: Log) -> None:
         self._file = file
@@ -46,6 +51,7 @@ class PoolJournal:
         self._chain = chain
         self._workers = workers
         self._log = log
+        self._returned: set[Hash32] = set()
         self._rewrite_at = 0
         self._complained = False
 
@@ -53,16 +59,18 @@ class PoolJournal:
         """Add the stored transactions to the pool, then start to write. Call this before clients can reach the node."""
         if self._file.size:
             waiting, torn_bytes = await self._workers.run(self._read, self._file.read())
+            # A replacement is stored after its sender's later nonces, and the pool limits transactions behind a gap.
+            # So the refused ones get a second try, in the order of their nonces.
+            again = [record for record in waiting if self._try_to_add(record) is not None]
             refused = 0
-            for local, tx, sidecar in waiting:
-                try:
-                    self._pool.add(tx, local, sidecar)
-                except PoolRejected as rejected:
+            for record in sorted(again, key=lambda record: record.tx.nonce):
+                if (why := self._try_to_add(record)) is not None:
                     refused += 1
-                    self._log.debug("transaction does not wait any more", hash=tx.hash, why=rejected.message)
+                    self._log.debug("transaction does not wait any more", hash=record.tx.hash, why=why)
             self._log.info("pool restored", taken=len(self._pool), refused=refused, torn_bytes=torn_bytes)
         self._write(self._rewrite)
-        self._pool.on_added.append(self._note)
+        self._pool.on_added.append(self._on_added)
+        self._pool.on_returned.append(self._on_returned)
 
     def forget(self) -> None:
         """Keep only the waiting transactions. The pool would accept those that users have reverted or dropped."""
@@ -73,12 +81,22 @@ class PoolJournal:
         """Close the file."""
         self._file.close()
 
-    def _read(self, content: bytes) -> tuple[list[_Waiting], int]:
+    def _try_to_add(self, record: _Record) -> str | None:
+        """Add a stored transaction to the pool. Returns the reason if the pool refuses it."""
+        try:
+            self._pool.add(record.tx, record.local, record.sidecar)
+        except PoolRejected as rejected:
+            return rejected.message
+        if not record.local:
+            self._returned.add(record.tx.hash)
+        return None
+
+    def _read(self, content: bytes) -> tuple[list[_Record], int]:
         """The stored transactions that are in no block, with senders recovered and proofs checked.
 
         Also returns the size of an incomplete record at the end.
         """
-        waiting: list[_Waiting] = []
+        waiting: list[_Record] = []
         offset = 0
         while offset < len(content):
             try:
@@ -93,18 +111,24 @@ class PoolJournal:
                 tx = decode(raw)
                 if self._chain.transaction_location(tx.hash) is None and (sidecar is None or sidecar.holds()):
                     _ = tx.sender  # the transaction caches it
-                    waiting.append((bool(local), tx, sidecar))
+                    waiting.append(_Record(bool(local), tx, sidecar))
             except (InvalidTransaction, InvalidSidecar):
                 continue
         return waiting, len(content) - offset
 
-    def _note(self, tx: Transaction, local: bool) -> None:
-        if not local:
-            return
+    def _on_added(self, tx: Transaction, local: bool) -> None:
+        if local:
+            self._append((tx,))
+
+    def _on_returned(self, transactions: Sequence[Transaction]) -> None:
+        self._returned.update(tx.hash for tx in transactions)
+        self._append(transactions)
+
+    def _append(self, transactions: Sequence[Transaction]) -> None:
         if self._file.size >= self._rewrite_at:
             self._write(self._rewrite)
         else:
-            self._write(lambda: self._file.append(self._record(tx)))
+            self._write(lambda: self._file.append(b"".join(map(self._encode, transactions))))
 
     def _write(self, change: Callable[[], None]) -> None:
         """Write to the journal. If that fails, the node continues without it and logs this once."""
@@ -118,10 +142,12 @@ class PoolJournal:
 
     def _rewrite(self) -> None:
         pool = self._pool
-        self._file.replace(b"".join(self._record(tx) for tx in pool.transactions() if pool.is_local(tx.sender)))
+        self._returned = set(pool.known(self._returned))
+        kept = (tx for tx in pool.transactions() if pool.is_local(tx.sender) or tx.hash in self._returned)
+        self._file.replace(b"".join(map(self._encode, kept)))
         self._rewrite_at = self._file.size + max(self._file.size, GROWTH_BYTES)
 
-    def _record(self, tx: Transaction) -> bytes:
+    def _encode(self, tx: Transaction) -> bytes:
         sidecar = self._pool.sidecar(tx.hash) if tx.type == BLOB else None
         raw = tx.encode() if sidecar is None else encode_wrapped(tx.encode(), sidecar)
-        return rlp.encode((1, raw))
+        return rlp.encode((int(self._pool.is_local(tx.sender)), raw))

@@ -89,6 +89,8 @@ class TxPool:
         self._left_out = LeftOut(self._queues, self._account, self._sender_slots_max)
         self.on_added: list[Callable[[Transaction, bool], object]] = []
         """Called with each transaction that was added, and whether it is local."""
+        self.on_returned: list[Callable[[Sequence[Transaction]], object]] = []
+        """Called with the transactions of reverted blocks that were added again, after ``on_added`` for each."""
         self.on_evicted: list[Callable[[Transaction], object]] = []
         """Called with each transaction that had to make room for another."""
 
@@ -398,10 +400,7 @@ class TxPool:
         if rules_changed or gas_limit_fell:
             self._drop_invalid(spec, rules_changed)
         self._drop_expired()
-        for tx in reverted:
-            if tx.hash not in included_hashes:
-                with suppress(PoolRejected):  # it is in the pool already, has become invalid, or finds no room
-                    self.add(tx, local=False, sidecar=self._limbo.take(tx.hash))
+        self._take_back(tx for tx in reverted if tx.hash not in included_hashes)
         # last, because keeping new blobs may drop the oldest, which the reverted transactions needed
         for tx_hash, sidecar in included_blobs.items():
             self._limbo.keep(tx_hash, sidecar, number)
@@ -415,6 +414,16 @@ class TxPool:
     def on_finalized(self, number: int) -> None:
         """Drop the blobs that were kept for a reorganisation of blocks up to height ``number``."""
         self._limbo.drop_final(number)
+
+    def _take_back(self, reverted: Iterable[Transaction]) -> None:
+        added = []
+        for tx in reverted:
+            with suppress(PoolRejected):  # it is in the pool already, has become invalid, or finds no room
+                self.add(tx, local=False, sidecar=self._limbo.take(tx.hash))
+                added.append(tx)
+        if returned := [tx for tx in added if tx.hash in self._by_hash]:  # later ones may have evicted earlier ones
+            for listener in self.on_returned:
+                listener(returned)
 
     def _update_sender(self, address: Address) -> None:
         """Read a sender's account at the new head and drop the transactions that it can no longer send."""

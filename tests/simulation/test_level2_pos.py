@@ -107,6 +107,25 @@ def test_what_a_losing_branch_held_is_told_as_removed_and_comes_again() -> None:
         simulation.check_same_chains()
 
 
+def test_a_reverted_transaction_survives_the_crash_of_the_only_node_that_has_it() -> None:
+    with _simulation(2) as simulation:
+        simulation.start()
+        assert simulation.run_until_height(6)
+        simulation.partition(["n0"], simulation.names[1:])
+        tx = _send(simulation, "n0", 3, 0)
+        assert simulation.run_until(lambda: simulation.is_included(tx.hash), 40_000)
+        simulation.crash("n0")
+        simulation.start("n0")  # drops the record of the transaction, which is in a block
+        simulation.run_for(3_000)
+        simulation.heal()
+        assert simulation.run_until(lambda: tx.hash in simulation.nodes["n0"].pool, 20_000)
+        simulation.crash("n0")
+        simulation.run_for(3_000)
+        assert not simulation.is_included(tx.hash)
+        simulation.start("n0")
+        assert simulation.run_until(lambda: bool(simulation.nodes["n1"].chain.transaction_location(tx.hash)), 20_000)
+
+
 def test_halves_finalize_nothing_and_converge_when_healed() -> None:
     with _simulation(3) as simulation:
         simulation.start()

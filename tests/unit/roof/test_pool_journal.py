@@ -16,7 +16,7 @@ from evmesh.node.runtime.workers import InlineWorkers
 from evmesh.node.txpool.pool import PoolConfig, TxPool
 from evmesh.node.types.transactions import BLOB
 from tests import builders
-from tests.builders import CHAIN_ID, address, advance, make_chain, transfer
+from tests.builders import CHAIN_ID, address, advance, build, finalize, make_chain, transfer
 
 
 async def pool_after_start(chain: Chain, file: SimulatedFile) -> TxPool:
@@ -93,3 +93,34 @@ async def test_a_disk_that_takes_no_more_stops_nobody(monkeypatch: pytest.Monkey
     pool.add(transfer(1, 0), local=True)
     assert len(pool) == 2
     assert (await pool_after_start(chain, file)).transactions() == [transfer(1, 0)]
+
+
+async def test_a_long_queue_is_restored_after_its_first_transactions_were_replaced() -> None:
+    chain, file = make_chain(), SimulatedFile()
+    pool = await pool_after_start(chain, file)
+    count = PoolConfig().sender_gapped_max + 20
+    for nonce in range(count):
+        pool.add(transfer(0, nonce), local=True)
+    for nonce in (count - 5, 1, 0):
+        pool.add(transfer(0, nonce, max_fee_per_gas=20 * GWEI, max_priority_fee_per_gas=2 * GWEI), local=True)
+    for _ in range(3):
+        again = await pool_after_start(chain, file)
+        assert again.status() == (count, 0)
+        assert again.content() == pool.content()
+
+
+async def test_what_a_reorganisation_returned_is_restored_until_it_is_in_a_block() -> None:
+    chain, file = make_chain(), SimulatedFile()
+    pool = await pool_after_start(chain, file)
+    chain.feed.subscribe(lambda news: follow_head(pool, chain, news), NewHead)
+    genesis, returned = chain.head, [transfer(0, 0), transfer(0, 1)]
+    losing, winning = await build(chain, genesis, *returned), await build(chain, genesis, transfer(1, 0))
+    await chain.forkchoice_updated(losing.hash, genesis.hash, genesis.hash, {})
+    await finalize(chain, winning)
+    assert pool.transactions() == returned
+    for _ in range(2):
+        again = await pool_after_start(chain, file)
+        assert again.transactions() == returned
+        assert not again.is_local(address(0))
+    await advance(chain, *returned)
+    assert len(await pool_after_start(chain, file)) == file.size == 0
