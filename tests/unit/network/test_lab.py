@@ -242,6 +242,20 @@ def test_the_same_verbs_awaited():
     assert asyncio.run(story()) == 1
 
 
+def test_use_outside_of_the_block_says_where_the_network_runs():
+    async def too_late():
+        async with Network(on="simulator", nodes=1) as net:
+            counter = await net.deploy("Counter")
+        for use in (net.send, lambda: net.rpc(0, "eth_chainId"), lambda: counter.read("number")):
+            with pytest.raises(Failure, match="the network is closed"):
+                await use()
+
+    asyncio.run(too_late())
+    for name in ("deploy", "nodes"):
+        with pytest.raises(AttributeError, match=f"`with Network.. as net:`.* net.{name}"):
+            getattr(Network(), name)
+
+
 def test_a_node_that_is_dying_of_a_full_disk_runs_when_the_fault_has_ended():
     with Network(on="simulator", seed=1, consensus="pos") as net:
         full = net.fault("full-disk", 0)
