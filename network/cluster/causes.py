@@ -95,7 +95,8 @@ def _cause(reports: Reports, name: str, viewers: Sequence[str]) -> Cause:
     if report.state == "not answering":
         return cause("it runs, but does not answer", remedy=f"evmesh logs {name}")
     client = report.consensus.get("executionClient") or {}
-    other = next((node.name for node in reports.answering if node.name != name), "n0")
+    others = [node.name for node in reports.answering if node.name != name]
+    other = min(others, key=reports.dissenters.__contains__, default="n0")  # if possible one that accepts the block
     if client.get("problem"):
         remedy = f"evmesh bisect {other} {name}; with a client that is right, evmesh restart {name}"
         why = f"its execution client at {client['url']} {client['problem']}"
@@ -104,6 +105,10 @@ def _cause(reports: Reports, name: str, viewers: Sequence[str]) -> Cause:
         what = "decision" if reports.on_demand else "block"
         why = f"cannot go on: it finds {what} #{report.consensus['height']} invalid, but a quorum has voted for it"
         return cause(why, remedy=f"evmesh bisect {other} {name}")
+    if dispute := reports.disputes.get(name):
+        have = "have it in their chains" if len(dispute.holders) > 1 else "has it in its chain"
+        why = f"it finds block #{dispute.number} invalid ({dispute.why}), but {listed(dispute.holders)} {have}"
+        return cause(why, remedy=f"evmesh bisect {dispute.holders[0]} {name}")
     lost = board.on_node(name, "lost-disk")
     if report.consensus.get("watchOnly") or (lost is not None and _is_silent(reports, report, lost)):
         why = report.consensus.get("watchOnly") or "its disk was lost, and with it the log of its signatures"
@@ -116,8 +121,7 @@ def _cause(reports: Reports, name: str, viewers: Sequence[str]) -> Cause:
     for kind in ("clock-offset", "clock-jump", "clock-drift"):
         if clock := board.on_node(name, kind):
             return cause(f"its clock is wrong ({clock})", clock, f"evmesh clock {name} --clear")
-    heights = {other.number("head") for other in reports.answering if other.name != name}
-    if heights and report.number("head") < max(heights) - 1:
+    if report.number(reports.progress_mark) < reports.best.number(reports.progress_mark) - 1:
         return cause(f"behind, at #{report.number('head')}")
     why = "no known fault: its vote may arrive later, or it voted in another round"
     return cause(why, remedy=f"evmesh logs {name}")

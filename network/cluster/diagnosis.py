@@ -111,27 +111,31 @@ def _nobody(reports: Reports) -> Answer | None:
     return Answer(False, "No node answers.", causes=tuple(causes))
 
 
+def _absent(reports: Reports) -> list[str]:
+    """The nodes that do not answer, or cannot follow the chain."""
+    return [report.name for report in reports.nodes if not report.answers] + reports.dissenters
+
+
 # ---- bft
 
 
 def _bft_stalled(reports: Reports) -> Answer:
     best = reports.best
-    mark = "decided" if reports.on_demand else "head"
+    mark = reports.progress_mark
     head = best.number(mark)
     came_ms = _came_ms(reports, mark, head)
     quiet_ms = reports.taken_ms - came_ms if came_ms else PATIENCE_MS + 1
     height = head + 1
-    behind = [report.name for report in reports.answering if report.number(mark) < head - 1]
     if reports.on_demand and not any(report.status["decided"]["waiting"] for report in reports.answering):
         headline = f"{_IDLE[reports.mining]}: #{best.number('head')} is the newest (engine {reports.engine})."
-        return _going_on(reports, best, headline, "", behind)
+        return _going_on(reports, best, headline, "")
     slower = _slower(reports)
     if came_ms and quiet_ms < _patience_ms(reports):
         ago = _seconds(quiet_ms)
         headline = f"Blocks are decided{slower}: #{head} {ago} ago, final at once (engine {reports.engine})."
-        return _going_on(reports, best, headline, slower, behind)
+        return _going_on(reports, best, headline, slower)
     if started := _just_started(reports):
-        return _going_on(reports, best, f"{started} and are about to decide #{height}.", "", behind)
+        return _going_on(reports, best, f"{started} and are about to decide #{height}.", "")
     weights = reports.weights()
     voters = [name for name, weight in weights.items() if weight]
     views = [_bft_view(reports, report, height, voters) for report in reports.answering if report.number(mark) == head]
@@ -140,7 +144,7 @@ def _bft_stalled(reports: Reports) -> Answer:
     total = sum(weights.values())
     needed = f"; more than two thirds of {total} needed: {BFT.quorum(total)}" if total else ""
     missing = {view.seen_by[0]: view.missing for view in views}
-    absent = [report.name for report in reports.nodes if not report.answers] + behind
+    absent = [*_absent(reports), *reports.behind]
     causes = causes_of(reports, missing, absent)
     what = "decision" if reports.on_demand else "block"
     headline = f"No {what} since #{head}{ages}: #{height} lacks votes."
@@ -178,9 +182,9 @@ def _slower(reports: Reports) -> str:
     return f" more slowly than asked for, one in {_seconds(pace)} instead of {_seconds(reports.block_time_ms)}"
 
 
-def _going_on(reports: Reports, best: NodeReport, headline: str, slower: str, behind: Iterable[str]) -> Answer:
+def _going_on(reports: Reports, best: NodeReport, headline: str, slower: str) -> Answer:
     """The result while there are new blocks. Mentions slow blocks, and nodes that do not take part."""
-    absent = [report.name for report in reports.nodes if not report.answers] + [*behind, *reports.flaws]
+    absent = [*_absent(reports), *reports.behind, *reports.flaws]
     causes = causes_of(reports, {best.name: absent}, ())
     if slower:
         causes = causes or spoiling(reports)
@@ -215,14 +219,13 @@ def _pos_stalled(reports: Reports) -> Answer:
     came_ms = 1000 * int(best.status["head"].get("timestamp", "0x0"), 16)
     ago = f", {_seconds(reports.taken_ms - came_ms)} ago" if came_ms and best.number("head") else ""
     where = f"#{best.number('head')} of slot {head.get('slot', 0)}{ago}, now is slot {slot}"
-    behind = [report.name for report in reports.answering if report.number("head") < best.number("head") - 2]
     unheard = [report.name for report in reports.nodes if not report.answers or reports.cuts(report.name, best.name)]
     if gap <= max(2, 2 * (reports.pace_ms or 0) // reports.block_time_ms, _usual_gap(reports, unheard)):
         slower = _slower(reports) or (f" slowly, {listed(unheard)} propose none" if gap > 2 else "")
-        return _going_on(reports, best, f"Blocks come{slower}: {where}.", slower, behind)
+        return _going_on(reports, best, f"Blocks come{slower}: {where}.", slower)
     if started := _just_started(reports):
-        return _going_on(reports, best, f"{started} and are about to propose #{best.number('head') + 1}.", "", behind)
-    absent = [report.name for report in reports.nodes if not report.answers] + behind
+        return _going_on(reports, best, f"{started} and are about to propose #{best.number('head') + 1}.", "")
+    absent = [*_absent(reports), *reports.behind]
     proposer = reports.name_of(facts.get("proposer"))
     headline = f"No block for {gap} slots: the newest is {where}; the next proposer is {proposer}."
     return Answer(
@@ -247,7 +250,7 @@ def _pos_not_final(reports: Reports) -> Answer:
     final_epoch = epoch_of_final(best)
     lag = epoch - final_epoch
     number = best.number("finalized")
-    absent = [report.name for report in reports.nodes if not report.answers]
+    absent = _absent(reports)
     if lag <= POS_LAG_EPOCHS:
         headline = f"Finality follows: #{number} (epoch {final_epoch}) is final, now is epoch {epoch}."
         return Answer(not absent, headline, causes=tuple(causes_of(reports, {best.name: absent}, ())))
@@ -262,7 +265,8 @@ def _pos_not_final(reports: Reports) -> Answer:
     else:
         headline += "too few votes for one target."
     # a node with a wrong clock or EVM has no votes of the others
-    missing = {view.seen_by[0]: view.missing for view in views if view.seen_by[0] not in reports.flaws}
+    apart = {*reports.flaws, *reports.dissenters}
+    missing = {view.seen_by[0]: view.missing for view in views if view.seen_by[0] not in apart}
     causes = causes_of(reports, missing, [*absent, *reports.flaws])
     return Answer(False, headline, tuple(_merged(views)), tuple(causes), needed)
 

@@ -17,6 +17,7 @@ from evmesh.network.failures import Failure
 from evmesh.network.faults.kinds import Group
 from evmesh.network.faults.link_faults import cut_links, spoiled_links
 from evmesh.node.primitives.frozen import frozen
+from evmesh.node.types.engines import ENGINES
 
 PACE_BLOCKS: Final = 12
 PACE_BLOCKS_MIN: Final = 5
@@ -51,6 +52,15 @@ class NodeReport:
 
 
 @frozen
+class Dispute:
+    """A block that a node finds invalid, although nodes with at least half of the weight have it in their chains."""
+
+    number: int
+    why: str
+    holders: tuple[str, ...]
+
+
+@frozen
 class Reports:
     """All nodes at one time."""
 
@@ -68,11 +78,38 @@ class Reports:
     """The timestamps of the newest blocks, the oldest first; empty unless requested."""
     running_ms: int | None = None
     """How long the oldest node process has been running, if known."""
+    disputes: Mapping[str, Dispute] = field(default_factory=dict)
+    """By the node that finds the block invalid (pos)."""
+
+    @property
+    def behind(self) -> list[str]:
+        """The nodes that lack more blocks (or decisions) than can be on their way to them."""
+        mark = self.progress_mark
+        usual = 1 if ENGINES[self.engine].final_at_once else 2
+        newest = max((report.number(mark) for report in self.answering), default=0)
+        return [report.name for report in self.answering if report.number(mark) < newest - usual]
+
+    @property
+    def dissenters(self) -> list[str]:
+        """The nodes that cannot follow the chain, because they or their execution clients find a block invalid."""
+        return [
+            report.name
+            for report in self.answering
+            if report.name in self.disputes
+            or report.consensus.get("refusedDecision")
+            or (report.consensus.get("executionClient") or {}).get("refuses")
+        ]
 
     @property
     def best(self) -> NodeReport:
-        """A node with the highest head, if possible one whose clock is right."""
-        return max(self.answering, key=lambda report: (report.number("head"), report.name not in self.flaws))
+        """A node that is furthest ahead, if possible one whose clock is right."""
+        mark = self.progress_mark
+        return max(self.answering, key=lambda report: (report.number(mark), report.name not in self.flaws))
+
+    @property
+    def progress_mark(self) -> str:
+        """What shows how far a node is. With blocks on demand the head does not, because it can go back."""
+        return "decided" if self.on_demand else "head"
 
     @property
     def on_demand(self) -> bool:
@@ -84,8 +121,7 @@ class Reports:
         """With blocks on demand: ``demand``, ``interval`` or ``off``, as users have set it last. Else empty."""
         if not self.on_demand:
             return ""
-        newest = max(self.answering, key=lambda report: report.number("decided"))
-        return str(newest.status["decided"].get("mining", "demand"))  # nodes of earlier versions do not say it
+        return str(self.best.status["decided"].get("mining", "demand"))  # nodes of earlier versions do not say it
 
     @property
     def pace_ms(self) -> int | None:
@@ -180,10 +216,32 @@ def heard(
         else:
             reports.append(NodeReport(name, "not answering" if state == "running" else state))
     answered = replace(start, nodes=reports, names=names)
+    answered = replace(answered, disputes=_disputes(answered, clients, ask))
     if times and answered.answering:
         best = next(client for client in clients if client.name == answered.best.name)
         answered = replace(answered, times=_newest_times(best, answered.best.number("head")))
     return answered
+
+
+def _disputes(reports: Reports, clients: Sequence[NodeClient], ask: Ask) -> dict[str, Dispute]:
+    """Look for the refused blocks in the chains of all nodes. Few nodes, if any, have the invalid block of a liar."""
+    refused = [(node.name, block) for node in reports.answering for block in node.consensus.get("refusedBlocks", ())]
+    if not refused:
+        return {}
+    calls = [("evmesh_stateRoots", [hex(number)] * 2) for number in sorted({block["number"] for _, block in refused})]
+    clients = [client for client in clients if reports.node(client.name).answers]
+    holders: dict[str, list[str]] = {}
+    for client, outcomes in zip(clients, ask(clients, lambda one: one.batch_outcomes(calls)), strict=True):
+        for marks in outcomes if isinstance(outcomes, list) else ():
+            for mark in marks if isinstance(marks, list) else ():  # an error, if the node's chain is shorter
+                holders.setdefault(mark["hash"], []).append(client.name)
+    weights = reports.weights()
+    disputes: dict[str, Dispute] = {}
+    for name, block in refused:
+        names = tuple(holders.get(block["hash"], ()))
+        if names and 2 * sum(weights.get(holder, 0) for holder in names) >= sum(weights.values()):
+            disputes.setdefault(name, Dispute(block["number"], block["why"], names))
+    return disputes
 
 
 def _newest_times(client: NodeClient, head: int) -> tuple[int, ...]:

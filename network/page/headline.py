@@ -6,7 +6,7 @@ from typing import Any
 
 from evmesh.network.cluster.causes import Cause, causes_of
 from evmesh.network.cluster.diagnosis import Answer, why_not_final
-from evmesh.network.cluster.reports import Reports, braced
+from evmesh.network.cluster.reports import Reports, braced, listed
 from evmesh.network.page.block_memory import BlockMemory
 from evmesh.network.page.next_steps import next_steps
 from evmesh.node.types.engines import ENGINES
@@ -22,6 +22,8 @@ def headline(reports: Reports, memory: BlockMemory, verdict: str | None) -> dict
     causes = () if answer.well else answer.causes
     if fork is not None:
         causes = causes or _parted_by(reports, fork[1])  # a split is visible long before finality is delayed
+    elif not causes and reports.behind:
+        causes = tuple(causes_of(reports, {reports.best.name: reports.behind}, ()))
     worst = _worst(reports, memory, verdict, answer, fork, [f"Cause: {cause}" for cause in causes[:3]])
     return {**worst, "next": next_steps(causes)}
 
@@ -37,7 +39,7 @@ def _worst(
     final = _final_conflict(reports, memory)
     if final is not None:
         return _headline("bad", f"Two final blocks at height {final}", ["Nodes hold different blocks as final."])
-    # without votes to check, the only problem can be nodes that do not answer
+    # without votes to check, the only problem can be nodes that do not take part
     stopped = [answer.headline] if answer.votes and not answer.well else []
     details = [*stopped, *causes]
     if fork is not None:
@@ -45,12 +47,17 @@ def _worst(
         text = " and ".join(map(braced, sides))
         tone = "bad" if ENGINES[reports.engine].final_at_once else "warn"
         return _headline(tone, f"{len(sides)} branches above #{number}: {text}", details)
+    if reports.dissenters:
+        title = f"A block is invalid for {listed(reports.dissenters)}, but not for other nodes"
+        return _headline("bad", title, details)
     silent = [report for report in reports.nodes if not report.answers]
     if not answer.well and answer.votes:
         return _headline("warn", "Finality has stopped", details)
     if silent:
         text = ", ".join(f"{report.name} is {report.state}" for report in silent)
         return _headline("warn", f"{len(answering)} of {len(reports.nodes)} nodes agree", [text, *details])
+    if behind := reports.behind:
+        return _headline("warn", f"{listed(behind)} {'are' if len(behind) > 1 else 'is'} behind", details)
     if len(answering) == 1:
         return _headline("good", "The node is well", [])
     return _headline("good", f"All {len(answering)} nodes agree", [])

@@ -189,8 +189,9 @@ def consensus(api: Api) -> Json:
     ``prevotes`` and ``precommits`` of the round by block, the locked and the valid block, ``evidence``,
     ``refusedDecision`` (a block that a quorum has decided and that this node finds invalid). pos: ``slot``, ``epoch``,
     ``nextSlotInMs``, ``head``, ``justified``, ``finalized``, ``votes`` of the epoch, ``missing`` votes, ``slashed``,
-    ``tree`` (as in evmesh_blockTree), ``wallClockAheadMs`` (by how much this node's clock is ahead of the time that it
-    uses for slots; not 0 while most peers have another time).
+    ``tree`` (as in evmesh_blockTree), ``refusedBlocks`` (``hash``, ``number`` and ``why`` of up to 16 invalid blocks
+    that finality has not excluded yet), ``wallClockAheadMs`` (by how much this node's clock is ahead of the time that
+    it uses for slots; not 0 while most peers have another time).
     """
     answer: Json = plain(dict(api.backend.consensus.inspect()))
     return answer

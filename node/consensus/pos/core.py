@@ -40,9 +40,9 @@ from evmesh.node.consensus.engine import (
     Triage,
 )
 from evmesh.node.consensus.pos.block_tree import BlockTree
-from evmesh.node.consensus.pos.exchange import Exchange, Executing, WaitingBlocks, is_executing
+from evmesh.node.consensus.pos.exchange import Exchange, Executing, Refusal, WaitingBlocks, is_executing
 from evmesh.node.consensus.pos.fork_choice import Refused
-from evmesh.node.consensus.pos.inspection import inspect_settings, inspect_tree
+from evmesh.node.consensus.pos.inspection import inspect_refusals, inspect_settings, inspect_tree
 from evmesh.node.consensus.pos.messages import (
     Attestation,
     Body,
@@ -96,7 +96,7 @@ class PosEngine:
         self._building: dict[int, Body] = {}
         self._built: dict[bytes, int] = {}
         self._executing: dict[bytes, Executing] = {}
-        self._invalid: dict[bytes, str] = {}
+        self._invalid: dict[bytes, Refusal] = {}
         self._uncounted: list[Attestation] = []
 
     # --- Engine ----------------------------------------------------------------------------------
@@ -176,7 +176,7 @@ class PosEngine:
         if self._tree is not None:
             shown |= inspect_tree(self._tree, self.pool, self.clock, self._at.wall_ms)
             shown |= {"executing": len(self._executing), "waitingBlocks": len(self.waiting)}
-            shown["waitingVotes"] = len(self._uncounted)
+            shown |= {"waitingVotes": len(self._uncounted), "refusedBlocks": inspect_refusals(self.tree, self._invalid)}
         return shown
 
     # --- start -----------------------------------------------------------------------------------
@@ -421,7 +421,7 @@ class PosEngine:
         try:
             state = self.tree.check(signed)
         except (InvalidTransition, Refused) as problem:
-            self._refuse(root, signed.validator, str(problem))
+            self._refuse(signed, str(problem))
             return
         timely = signed.at_slot == slot and not self._past_attesting(slot)
         held = Executing(signed, state, timely)
@@ -431,21 +431,21 @@ class PosEngine:
             self._executing[root] = held
             self._emit(ExecutePayload(signed.block))
 
-    def _refuse(self, root: bytes, proposer: Address, why: str) -> None:
-        self._invalid[root] = why
+    def _refuse(self, signed: SignedBlock, why: str) -> None:
+        block = signed.block
+        self._invalid[block.hash] = Refusal(block.number, block.header.parent_hash, why)
         if len(self._invalid) > INVALID_MAX:
             del self._invalid[next(iter(self._invalid))]
         # do not penalise the peer: nodes forward blocks before they execute them
-        self._emit(Note("block refused", {"hash": root, "proposer": proposer, "why": why}, "warning"))
+        self._emit(Note("block refused", {"hash": block.hash, "proposer": signed.validator, "why": why}, "warning"))
 
     def _on_executed(self, event: PayloadStatus) -> None:
-        held = self._executing.pop(event.block_hash, None)
-        if held is None:
+        if (held := self._executing.pop(event.block_hash, None)) is None:
             return
         if event.valid:
             self._insert(held)
         else:
-            self._refuse(event.block_hash, held.signed.validator, event.reason)
+            self._refuse(held.signed, event.reason)
             self.waiting.children_of(event.block_hash)
 
     def _insert(self, held: Executing) -> None:

@@ -40,6 +40,15 @@ class Executing:
     timely: bool
 
 
+@frozen
+class Refusal:
+    """The place of an invalid block, and why it is invalid."""
+
+    number: int
+    parent: Hash32
+    why: str
+
+
 def is_executing(executing: Iterable[Executing], slot: int) -> bool:
     """Whether a block of this slot is being executed that arrived in time for its votes."""
     return any(held.timely and held.signed.at_slot == slot for held in executing)

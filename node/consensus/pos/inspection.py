@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from typing import Final
 
 from evmesh.node.consensus.pos.block_tree import BlockTree
 from evmesh.node.consensus.pos.checkpoints import Checkpoint
+from evmesh.node.consensus.pos.exchange import Refusal
 from evmesh.node.consensus.pos.messages import conviction
 from evmesh.node.consensus.pos.rules import PosRules
 from evmesh.node.consensus.pos.slot_clock import SlotClock
 from evmesh.node.consensus.pos.statement_pool import StatementPool
 from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.primitives.scalars import Address
+
+REFUSALS_SHOWN: Final = 16
 
 
 def inspect_settings(rules: PosRules, keys: Sequence[Address], watch_only: str) -> dict[str, object]:
@@ -70,6 +74,12 @@ def inspect_tree(tree: BlockTree, pool: StatementPool, clock: SlotClock, wall_ms
         ],
         "tree": _tree(tree),
     }
+
+
+def inspect_refusals(tree: BlockTree, refusals: Mapping[bytes, Refusal]) -> list[dict[str, object]]:
+    """The oldest invalid blocks that finality has not excluded yet."""
+    current = [(root, refusal) for root, refusal in refusals.items() if refusal.parent in tree]
+    return [{"hash": to_data(root), "number": one.number, "why": one.why} for root, one in current[:REFUSALS_SHOWN]]
 
 
 def _checkpoint(checkpoint: Checkpoint) -> dict[str, object]:

@@ -335,3 +335,14 @@ def test_lists():
         "n0 and n1",
         "n0, n1, n2 and n3",
     ]
+
+
+def test_a_node_that_has_missed_an_evm_revert_is_behind_although_its_chain_is_longer():
+    def dev_node(name, head, decided):
+        report = bft_node(name, head, 0)
+        return replace(report, status={**report.status, "decided": {**mark(decided), "waiting": False}})
+
+    nodes = [*(dev_node(name, 2, 14) for name in NAMES[:3]), dev_node("n3", 10, 11)]
+    answer = why_stalled(reports(nodes, on("partition", "n3")))
+    assert "#2 is the newest" in answer.headline
+    assert [(cause.nodes, cause.remedy) for cause in answer.causes] == [(("n3",), "evmesh heal")]

@@ -263,3 +263,16 @@ def test_a_node_that_is_dying_of_a_full_disk_runs_when_the_fault_has_ended():
             net.sleep(0.001)
         net.end(full)
         assert net[0] in net.running
+
+
+def test_nodes_that_refuse_the_blocks_of_a_liar_are_not_blamed():
+    with Network(on="simulator", seed=2, consensus="pos") as net:
+        net.byz(3, "wrong-root")
+        net.wait_until(lambda: net[0].rpc("evmesh_consensus")["refusedBlocks"])
+        (refused,) = net[0].rpc("evmesh_consensus")["refusedBlocks"]
+        assert "root" in refused["why"].lower()
+        for _ in range(8):
+            assert not net._reports().dissenters
+            net.sleep(1)
+        net.honest(3)
+        net.wait_until(lambda: not net[0].rpc("evmesh_consensus")["refusedBlocks"])

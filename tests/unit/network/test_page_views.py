@@ -158,6 +158,27 @@ def test_headlines():
     assert headline(nobody, memory, None)["tone"] == "bad"
 
 
+def test_a_node_that_refuses_the_decided_block_does_not_count_as_agreeing():
+    stuck = node("n3", BASE[:3], final=2, height=3, refusedDecision="a3")
+    others = [node(name, BASE, final=5, lastDecidedMs=5_000) for name in ("n0", "n1", "n2")]
+    reports, memory = reports_of(*others, stuck, engine="bft"), Following()
+    memory.take(reports)
+    told = headline(reports, memory, None)
+    assert (told["tone"], told["title"]) == ("bad", "A block is invalid for n3, but not for other nodes")
+    assert [step["text"] for step in told["next"]] == ["evmesh bisect n0 n3"]
+
+
+@pytest.mark.parametrize("engine", ["bft", "pos"])
+def test_a_node_that_is_cut_off_and_behind_does_not_count_as_agreeing(engine):
+    others = [node(name, BASE, final=5, lastDecidedMs=5_000) for name in ("n0", "n1", "n2")]
+    board = Board().with_fault(FaultAction(0, "partition", ("n3",), {}))
+    reports, memory = reports_of(*others, node("n3", BASE[:2], final=1), board=board, engine=engine), Following()
+    memory.take(reports)
+    told = headline(reports, memory, None)
+    assert (told["tone"], told["title"]) == ("warn", "n3 is behind")
+    assert [step["text"] for step in told["next"]] == ["evmesh heal"]
+
+
 def vote(index, slot, head, epoch):
     root = {"epoch": epoch, "root": head}
     return {"validator": f"0x{index:040x}", "slot": slot, "head": head, "source": root, "target": root}
