@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from evmesh.network.cluster.fault_board import ActiveFault
@@ -53,6 +53,26 @@ def spoiling(reports: Reports) -> list[Cause]:
     return [
         Cause(fault.action.targets or everybody, str(fault), fault.kind, fault.clock) for fault in reports.board.lasting
     ]
+
+
+def completed(reports: Reports, causes: list[Cause]) -> list[Cause]:
+    """The causes of missing votes. If no fault is among them, the active faults and refused proposals come first.
+
+    A liar or a bug can stop a chain although the node's own votes arrive.
+    """
+    if any(cause.fault for cause in causes):
+        return causes
+    return [*spoiling(reports), *_refused_proposals(reports), *causes]
+
+
+def _refused_proposals(reports: Reports) -> Iterator[Cause]:
+    """Which nodes refuse whose proposals (bft). Without a quorum nothing shows which side is right."""
+    for report in reports.answering:
+        refused = report.consensus.get("refusedProposals")
+        if refused and report.name not in reports.dissenters:
+            proposers = listed(sorted({reports.name_of(one["proposer"]) for one in refused}))
+            why = f"refused what {proposers} proposed for #{report.consensus['height']} ({refused[-1]['why']})"
+            yield Cause((report.name,), why, remedy=f"evmesh logs {report.name}")
 
 
 def _cause(reports: Reports, name: str, viewers: Sequence[str]) -> Cause:
@@ -107,7 +127,7 @@ def _cause(reports: Reports, name: str, viewers: Sequence[str]) -> Cause:
         return cause(why, remedy=f"evmesh bisect {other} {name}")
     if dispute := reports.disputes.get(name):
         have = "have it in their chains" if len(dispute.holders) > 1 else "has it in its chain"
-        why = f"it finds block #{dispute.number} invalid ({dispute.why}), but {listed(dispute.holders)} {have}"
+        why = f"refused block #{dispute.number} as invalid ({dispute.why}), but {listed(dispute.holders)} {have}"
         return cause(why, remedy=f"evmesh bisect {dispute.holders[0]} {name}")
     lost = board.on_node(name, "lost-disk")
     if report.consensus.get("watchOnly") or (lost is not None and _is_silent(reports, report, lost)):
@@ -122,7 +142,11 @@ def _cause(reports: Reports, name: str, viewers: Sequence[str]) -> Cause:
         if clock := board.on_node(name, kind):
             return cause(f"its clock is wrong ({clock})", clock, f"evmesh clock {name} --clear")
     if report.number(reports.progress_mark) < reports.best.number(reports.progress_mark) - 1:
-        return cause(f"behind, at #{report.number('head')}")
+        behind, ahead = f"behind, at #{report.number('head')}", reports.best.name
+        if link := reports.cuts(ahead, name) or reports.spoils(ahead, name):
+            hears = "cannot hear" if reports.cuts(ahead, name) else "hardly hears"
+            return cause(f"{behind}: {hears} {ahead}: {link}", link, "evmesh heal")
+        return cause(behind)
     why = "no known fault: its vote may arrive later, or it voted in another round"
     return cause(why, remedy=f"evmesh logs {name}")
 

@@ -36,6 +36,8 @@ class TimerKey:
     round: int = 0
 
 
+REFUSALS_SHOWN: Final = 16
+"""How many refused blocks ``Engine.inspect`` lists."""
 BLOCK_TIMERS: Final = ("start", "slot")
 """The kinds of timers that end when the next block is due."""
 

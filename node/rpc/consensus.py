@@ -187,7 +187,8 @@ def consensus(api: Api) -> Json:
     All engines: ``engine``, ``height`` (of the next block), ``validators``, ``syncing`` (false or {from, to}),
     ``waitingMessages``, ``refusedMessages`` by reason. bft: ``round``, ``step``, ``proposer``, ``proposal``, the
     ``prevotes`` and ``precommits`` of the round by block, the locked and the valid block, ``evidence``,
-    ``refusedDecision`` (a block that a quorum has decided and that this node finds invalid). pos: ``slot``, ``epoch``,
+    ``refusedDecision`` (a block that a quorum has decided and that this node finds invalid),
+    ``refusedProposals`` (``proposer``, ``hash`` and ``why`` of the last 16 at this height). pos: ``slot``, ``epoch``,
     ``nextSlotInMs``, ``head``, ``justified``, ``finalized``, ``votes`` of the epoch, ``missing`` votes, ``slashed``,
     ``tree`` (as in evmesh_blockTree), ``refusedBlocks`` (``hash``, ``number`` and ``why`` of up to 16 invalid blocks
     that finality has not excluded yet), ``wallClockAheadMs`` (by how much this node's clock is ahead of the time that

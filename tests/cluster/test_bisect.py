@@ -38,12 +38,28 @@ def test_why_points_at_bisect_when_a_pos_node_has_a_bug_that_nobody_has_named(sh
         (cluster.run_dir / "n0" / "evm-bug").unlink()
         cluster.json("deploy", "examples/Counter.json", "--from", "0", "--node", "n1")
         cluster.json("call", "Counter.increment", "--from", "0", "--node", "n1")
-        wait_until(lambda: "Cause: n0: it finds" in cluster.run("why")[1], 30, "n0 to refuse a block")
+        wait_until(lambda: "Cause: n0: refused block" in cluster.run("why")[1], 30, "n0 to refuse a block")
         for question in ("stalled", "not-finalized"):
             out = cluster.run("why", question)[1]
-            assert re.search(r"Cause: n0: it finds block #\d+ invalid .+ n1, n2 and n3 have it in their chains", out)
+            assert re.search(r"Cause: n0: refused block #\d+ as invalid .+ n1, n2 and n3 have it in their chains", out)
             assert out.endswith("Next: evmesh bisect n1 n0\n")
             assert out.count("Cause:") == 1
+    finally:
+        cluster.close()
+        shell.run("down", cluster.name, "--remove", "--timeout", "3")
+
+
+def test_why_says_who_refuses_whose_proposals_when_a_bug_stops_a_bft_network(shell):
+    cluster = shell.up("--name", "stopped", "--nodes", "2")
+    try:
+        cluster.json("deploy", "examples/Counter.json", "--from", "0")
+        cluster.json("restart", "n1", "--mutate", "sstore-gas-off-by-one")
+        cluster.json("call", "Counter.increment", "--from", "0", "--wait", "none")
+        wait_until(lambda: "lacks votes" in cluster.run("why")[1], 30, "the chain to stop")
+        assert "Cause: n1: runs with a seeded bug" in cluster.run("why")[1]
+        (cluster.run_dir / "n1" / "evm-bug").unlink()
+        said = r"Cause: n0: refused what n1 proposed for #\d+ \(INVALID_GAS_USED\)\nCause: n1: refused what n0 proposed"
+        wait_until(lambda: re.search(said, cluster.run("why")[1]), 30, "both nodes to refuse a proposal")
     finally:
         cluster.close()
         shell.run("down", cluster.name, "--remove", "--timeout", "3")

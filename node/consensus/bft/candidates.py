@@ -38,7 +38,8 @@ class Candidates:
         self._blocks: dict[Hash32, Block] = {}
         self._evidence: dict[Hash32, tuple[Evidence, ...]] = {}
         self._validity: dict[Hash32, bool | None] = {}
-        self._logged: dict[tuple[int, Hash32], None] = {}
+        self.refusals: dict[tuple[int, Hash32], str] = {}
+        """The reason for each refused proposal, by round and block."""
 
     def proposals(self, round_number: int) -> list[Proposal]:
         """The proposals of a round. Only the first one is voted on."""
@@ -142,9 +143,9 @@ class Candidates:
         for round_number, held in self._proposals.items():
             for proposal in held:
                 key = (round_number, block_hash)
-                if proposal.block.hash != block_hash or key in self._logged:
+                if proposal.block.hash != block_hash or key in self.refusals:
                     continue
-                self._logged[key] = None
+                self.refusals[key] = reason
                 facts_to_log: dict[str, object] = {
                     "proposer": proposal.statement.validator,
                     "height": self.height,

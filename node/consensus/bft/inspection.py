@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping
 from evmesh.node.consensus.bft.evidence import conviction
 from evmesh.node.consensus.bft.messages import Evidence, Kind, Statement
 from evmesh.node.consensus.bft.round_machine import RoundMachine
+from evmesh.node.consensus.engine import REFUSALS_SHOWN
 from evmesh.node.consensus.validators import ValidatorSet
 from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.primitives.scalars import Address
@@ -34,6 +35,10 @@ def inspect_machine(machine: RoundMachine | None, validators: ValidatorSet) -> d
         "validRound": machine.valid_round,
         "validBlock": to_data(machine.valid_block.hash) if machine.valid_block else None,
         "refusedDecision": _refused_decision(machine),
+        "refusedProposals": [
+            {"proposer": to_data(validators.proposer(machine.height, in_round)), "hash": to_data(block), "why": why}
+            for (in_round, block), why in list(machine.candidates.refusals.items())[-REFUSALS_SHOWN:]
+        ],
         "votesSeen": votes.votes_seen,
         "prevotes": _votes(votes.voters(Kind.PREVOTE, round_number)),
         "precommits": _votes(votes.voters(Kind.PRECOMMIT, round_number)),

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Final
 
+from evmesh.node.consensus.engine import REFUSALS_SHOWN
 from evmesh.node.consensus.pos.block_tree import BlockTree
 from evmesh.node.consensus.pos.checkpoints import Checkpoint
 from evmesh.node.consensus.pos.exchange import Refusal
@@ -14,8 +14,6 @@ from evmesh.node.consensus.pos.slot_clock import SlotClock
 from evmesh.node.consensus.pos.statement_pool import StatementPool
 from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.primitives.scalars import Address
-
-REFUSALS_SHOWN: Final = 16
 
 
 def inspect_settings(rules: PosRules, keys: Sequence[Address], watch_only: str) -> dict[str, object]:

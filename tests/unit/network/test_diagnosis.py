@@ -346,3 +346,28 @@ def test_a_node_that_has_missed_an_evm_revert_is_behind_although_its_chain_is_lo
     answer = why_stalled(reports(nodes, on("partition", "n3")))
     assert "#2 is the newest" in answer.headline
     assert [(cause.nodes, cause.remedy) for cause in answer.causes] == [(("n3",), "evmesh heal")]
+
+
+def test_a_node_that_is_behind_because_it_cannot_hear_the_others():
+    nodes = [*(bft_node(name, 9, 900) for name in NAMES[:3]), bft_node("n3", 1, 9_000)]
+    (cause,) = why_stalled(reports(nodes, on("one-way-partition", "n0", "n1", "n2", others=("n3",)))).causes
+    assert cause.why.startswith("behind, at #1: cannot hear n0: one-way-partition")
+    assert (cause.nodes, cause.fault, cause.remedy) == (("n3",), "one-way-partition", "evmesh heal")
+
+
+def test_a_fault_is_named_even_if_the_missing_votes_are_those_of_other_nodes():
+    nodes = [bft_node(name, 5, 30_000, ("n0", "n3")) for name in NAMES]
+    causes = why_stalled(reports(nodes, on("wrong-state-root", "n3"))).causes
+    assert [(cause.nodes, cause.fault) for cause in causes] == [(("n3",), "wrong-state-root"), (("n1", "n2"), None)]
+
+
+def test_the_pool_of_a_node_that_cannot_go_on_does_not_make_a_development_network_stalled():
+    def dev_node(name, decided, **facts):
+        report = bft_node(name, decided, 30_000, **facts)
+        return replace(report, status={**report.status, "decided": {**mark(decided), "waiting": bool(facts)}})
+
+    answer = why_stalled(
+        reports([*(dev_node(name, 4) for name in NAMES[:3]), dev_node("n3", 1, refusedDecision="0x1")])
+    )
+    assert "#4 is the newest" in answer.headline
+    assert [cause.nodes for cause in answer.causes] == [("n3",)]
