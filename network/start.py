@@ -78,9 +78,9 @@ class Network:
         self._start: Callable[[], Net] = lambda: start(on, seed, keep=keep, nodes=nodes, **settings)
         self._threads = 1 if on == "simulator" else 8
         self._net: Net | None = None
-        self._pool: _Threads | None = None
+        self._pool: ThreadPoolExecutor | None = None
 
-    if not TYPE_CHECKING:  # with this method, type checkers would accept every name
+    if not TYPE_CHECKING:  # a type checker that saw this method would accept every attribute
 
         def __getattr__(self, name: str) -> Any:
             raise AttributeError(f"Network has no {name!r}: start it by `with Network() as net:`, then use net.{name}")
@@ -95,11 +95,11 @@ class Network:
 
     async def __aenter__(self) -> AsyncNet:
         # the simulator can only use one thread; several threads can use real nodes
-        self._pool = _Threads(self._threads)
+        self._pool = ThreadPoolExecutor(self._threads, thread_name_prefix="evmesh")
         try:
-            self._net = await self._pool.run(self._start)
+            self._net = await _in_thread(self._pool, self._start)
         except BaseException:
-            self._pool.close()
+            self._pool.shutdown(wait=False)
             raise
         return AsyncNet(self._net, self._pool)
 
@@ -108,36 +108,26 @@ class Network:
         if net is None or pool is None:
             return
         try:
-            await pool.run(lambda: net.close(check=error is None))
+            await _in_thread(pool, lambda: net.close(check=error is None))
         finally:
-            pool.close()
+            pool.shutdown(wait=False)
 
 
-class _Threads:
-    """The threads in which the methods of an ``AsyncNet`` run."""
+async def _in_thread(pool: ThreadPoolExecutor, function: Callable[[], Result]) -> Result:
+    import asyncio  # not at the top: only programs with an event loop need it, and they have loaded it
 
-    def __init__(self, count: int) -> None:
-        self._pool = ThreadPoolExecutor(count, thread_name_prefix="evmesh")
-        self._closed = False
-
-    async def run(self, function: Callable[[], Result]) -> Result:
-        """Call the function in a thread. Raises Failure after ``close``."""
-        import asyncio  # not at the top: only programs with an event loop need it, and they have loaded it
-
-        if self._closed:
-            raise Failure(CLOSED, CLOSED_HINT)
-        return await asyncio.get_running_loop().run_in_executor(self._pool, function)
-
-    def close(self) -> None:
-        """Let the threads end."""
-        self._closed = True
-        self._pool.shutdown(wait=False)
+    loop = asyncio.get_running_loop()
+    try:
+        result = loop.run_in_executor(pool, function)
+    except RuntimeError as error:  # the end of the with block has shut the pool down
+        raise Failure(CLOSED, CLOSED_HINT) from error
+    return await result
 
 
 class _Awaited:
     """An object whose methods return awaitables. Each call runs in a thread."""
 
-    def __init__(self, inner: Any, pool: _Threads) -> None:
+    def __init__(self, inner: Any, pool: ThreadPoolExecutor) -> None:
         self._inner = inner
         self._pool = pool
 
@@ -152,7 +142,7 @@ class _Awaited:
             def call() -> Any:
                 return found(*plain, **named)
 
-            result = await self._pool.run(call)
+            result = await _in_thread(self._pool, call)
             return _Awaited(result, self._pool) if isinstance(result, Contract) else result
 
         return run
@@ -174,7 +164,7 @@ class AsyncNet(_Awaited):
     async def rpc(self, which: Node | int | str, method: str, *parameters: Any) -> Any:
         """Make a JSON-RPC call to a node and return its result. Raises RpcError, NodeUnreachable."""
         node = self[which]
-        return await self._pool.run(lambda: node.rpc(method, *parameters))
+        return await _in_thread(self._pool, lambda: node.rpc(method, *parameters))
 
 
 __all__ = ["PLACES", "AsyncNet", "Contract", "Failure", "Net", "Network", "Node", "start"]

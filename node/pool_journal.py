@@ -7,8 +7,8 @@ them:
                                  transaction: as in eth_sendRawTransaction, with its blobs if it has some
 
 The node writes the transactions that clients send to it, before the client gets the hash; peers keep their own. It also
-writes those that a reorganisation puts back into the pool, because no node may have a record of them any more. That
-follows the write of the new head: a crash between the two loses this node's copy.
+writes those that a reorganisation returns to the pool, because their first records may be gone. It stores the new head
+first, so a crash between the two writes loses this node's copy.
 
 At each start, and when the file has doubled, it is written anew with the waiting transactions only. At a start the pool
 checks all transactions again. An incomplete record at the end is dropped.

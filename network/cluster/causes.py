@@ -55,10 +55,10 @@ def spoiling(reports: Reports) -> list[Cause]:
     ]
 
 
-def completed(reports: Reports, causes: list[Cause]) -> list[Cause]:
-    """The causes of missing votes. If no fault is among them, the active faults and refused proposals come first.
+def with_active_faults(reports: Reports, causes: list[Cause]) -> list[Cause]:
+    """Put the active faults and refused proposals before ``causes``, unless these already name a fault.
 
-    A liar or a bug can stop a chain although the node's own votes arrive.
+    A node that lies or has a bug can stop the chain although its own votes arrive.
     """
     if any(cause.fault for cause in causes):
         return causes
@@ -66,7 +66,7 @@ def completed(reports: Reports, causes: list[Cause]) -> list[Cause]:
 
 
 def _refused_proposals(reports: Reports) -> Iterator[Cause]:
-    """Which nodes refuse whose proposals (bft). Without a quorum nothing shows which side is right."""
+    """Which nodes refuse whose proposals (bft). Both sides are listed: no quorum says which is right."""
     for report in reports.answering:
         refused = report.consensus.get("refusedProposals")
         if refused and report.name not in reports.dissenters:
@@ -116,7 +116,7 @@ def _cause(reports: Reports, name: str, viewers: Sequence[str]) -> Cause:
         return cause("it runs, but does not answer", remedy=f"evmesh logs {name}")
     client = report.consensus.get("executionClient") or {}
     others = [node.name for node in reports.answering if node.name != name]
-    other = min(others, key=reports.dissenters.__contains__, default="n0")  # if possible one that accepts the block
+    other = next((one for one in others if one not in reports.dissenters), others[0] if others else "n0")
     if client.get("problem"):
         remedy = f"evmesh bisect {other} {name}; with a client that is right, evmesh restart {name}"
         why = f"its execution client at {client['url']} {client['problem']}"
@@ -141,11 +141,12 @@ def _cause(reports: Reports, name: str, viewers: Sequence[str]) -> Cause:
     for kind in ("clock-offset", "clock-jump", "clock-drift"):
         if clock := board.on_node(name, kind):
             return cause(f"its clock is wrong ({clock})", clock, f"evmesh clock {name} --clear")
-    if report.number(reports.progress_mark) < reports.best.number(reports.progress_mark) - 1:
+    if name in reports.behind:
         behind, ahead = f"behind, at #{report.number('head')}", reports.best.name
-        if link := reports.cuts(ahead, name) or reports.spoils(ahead, name):
-            hears = "cannot hear" if reports.cuts(ahead, name) else "hardly hears"
-            return cause(f"{behind}: {hears} {ahead}: {link}", link, "evmesh heal")
+        if cut := reports.cuts(ahead, name):
+            return cause(f"{behind}: cannot hear {ahead}: {cut}", cut, "evmesh heal")
+        if spoiled := reports.spoils(ahead, name):
+            return cause(f"{behind}: has a bad link from {ahead}: {spoiled}", spoiled, "evmesh heal")
         return cause(behind)
     why = "no known fault: its vote may arrive later, or it voted in another round"
     return cause(why, remedy=f"evmesh logs {name}")

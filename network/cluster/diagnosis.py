@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import asdict
 from typing import Any, Final
 
-from evmesh.network.cluster.causes import Cause, causes_of, completed, spoiling
+from evmesh.network.cluster.causes import Cause, causes_of, spoiling, with_active_faults
 from evmesh.network.cluster.reports import NodeReport, Reports, braced, listed
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.types.engines import BFT, INSTANT, POS
@@ -126,7 +126,7 @@ def _bft_stalled(reports: Reports) -> Answer:
     came_ms = _came_ms(reports, mark, head)
     quiet_ms = reports.taken_ms - came_ms if came_ms else PATIENCE_MS + 1
     height = head + 1
-    # the pool of a node that cannot go on keeps what the others have included
+    # a node that cannot follow the chain still holds transactions that the others have put into blocks
     following = [report for report in reports.answering if report.name not in reports.dissenters]
     if reports.on_demand and not any(report.status["decided"]["waiting"] for report in following):
         headline = f"{_IDLE[reports.mining]}: #{best.number('head')} is the newest (engine {reports.engine})."
@@ -146,7 +146,8 @@ def _bft_stalled(reports: Reports) -> Answer:
     total = sum(weights.values())
     needed = f"; more than two thirds of {total} needed: {BFT.quorum(total)}" if total else ""
     missing = {view.seen_by[0]: view.missing for view in views}
-    causes = completed(reports, causes_of(reports, missing, [*_absent(reports), *reports.behind, *reports.flaws]))
+    absent = [*_absent(reports), *reports.behind, *reports.flaws]
+    causes = with_active_faults(reports, causes_of(reports, missing, absent))
     what = "decision" if reports.on_demand else "block"
     headline = f"No {what} since #{head}{ages}: #{height} lacks votes."
     return Answer(False, headline, tuple(votes), tuple(causes), needed, "stopped")
@@ -268,7 +269,7 @@ def _pos_not_final(reports: Reports) -> Answer:
     # a node with a wrong clock or EVM has no votes of the others
     apart = {*reports.flaws, *reports.dissenters}
     missing = {view.seen_by[0]: view.missing for view in views if view.seen_by[0] not in apart}
-    causes = completed(reports, causes_of(reports, missing, [*absent, *reports.flaws]))
+    causes = with_active_faults(reports, causes_of(reports, missing, [*absent, *reports.flaws]))
     return Answer(False, headline, tuple(_merged(views)), tuple(causes), needed)
 
 

@@ -79,11 +79,11 @@ class Reports:
     running_ms: int | None = None
     """How long the oldest node process has been running, if known."""
     disputes: Mapping[str, Dispute] = field(default_factory=dict)
-    """By the node that finds the block invalid (pos)."""
+    """For each pos node that refuses a block of the others, the first such block."""
 
     @property
     def behind(self) -> list[str]:
-        """The nodes that lack more blocks (or decisions) than can be on their way to them."""
+        """The nodes that are further behind than the usual delay of a block (or decision) explains."""
         mark = self.progress_mark
         usual = 1 if ENGINES[self.engine].final_at_once else 2
         newest = max((report.number(mark) for report in self.answering), default=0)
@@ -108,7 +108,7 @@ class Reports:
 
     @property
     def progress_mark(self) -> str:
-        """What shows how far a node is. With blocks on demand the head does not, because it can go back."""
+        """The mark by which nodes are compared: the head, or with blocks on demand (heads can go back) the decision."""
         return "decided" if self.on_demand else "head"
 
     @property
@@ -224,7 +224,7 @@ def heard(
 
 
 def _disputes(reports: Reports, clients: Sequence[NodeClient], ask: Ask) -> dict[str, Dispute]:
-    """Look for the refused blocks in the chains of all nodes. Few nodes, if any, have the invalid block of a liar."""
+    """Ask all nodes whether their chains have the refused blocks. A liar's block is no dispute: most refuse it."""
     refused = [(node.name, block) for node in reports.answering for block in node.consensus.get("refusedBlocks", ())]
     if not refused:
         return {}

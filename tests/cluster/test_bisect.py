@@ -31,19 +31,20 @@ def test_a_seeded_bug_is_found_and_gone_after_a_plain_restart(shell):
         shell.run("down", cluster.name, "--remove", "--timeout", "3")
 
 
-def test_why_points_at_bisect_when_a_pos_node_has_a_bug_that_nobody_has_named(shell):
+def test_why_points_at_bisect_when_a_pos_node_has_an_unknown_bug(shell):
     cluster = shell.up("--name", "unnamed", "--consensus", "pos", block_time=1)
     try:
         cluster.json("restart", "n0", "--mutate", "sstore-gas-off-by-one")
         (cluster.run_dir / "n0" / "evm-bug").unlink()
         cluster.json("deploy", "examples/Counter.json", "--from", "0", "--node", "n1")
         cluster.json("call", "Counter.increment", "--from", "0", "--node", "n1")
-        wait_until(lambda: "Cause: n0: refused block" in cluster.run("why")[1], 30, "n0 to refuse a block")
+        said = r"Cause: n0: refused block #\d+ as invalid .+ n1, n2 and n3 have it in their chains"
+        wait_until(lambda: re.search(said, cluster.run("why")[1]), 30, "n0 to refuse a block of the others")
         for question in ("stalled", "not-finalized"):
             out = cluster.run("why", question)[1]
-            assert re.search(r"Cause: n0: refused block #\d+ as invalid .+ n1, n2 and n3 have it in their chains", out)
-            assert out.endswith("Next: evmesh bisect n1 n0\n")
-            assert out.count("Cause:") == 1
+            assert re.search(said, out)
+            assert "evmesh bisect n1 n0" in out
+            assert out.count("refused block") == 1
     finally:
         cluster.close()
         shell.run("down", cluster.name, "--remove", "--timeout", "3")

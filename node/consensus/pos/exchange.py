@@ -42,7 +42,7 @@ class Executing:
 
 @frozen
 class Refusal:
-    """The place of an invalid block, and why it is invalid."""
+    """A block that this node found invalid: its number, its parent and the reason."""
 
     number: int
     parent: Hash32

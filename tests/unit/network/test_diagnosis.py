@@ -337,11 +337,12 @@ def test_lists():
     ]
 
 
-def test_a_node_that_has_missed_an_evm_revert_is_behind_although_its_chain_is_longer():
-    def dev_node(name, head, decided):
-        report = bft_node(name, head, 0)
-        return replace(report, status={**report.status, "decided": {**mark(decided), "waiting": False}})
+def dev_node(name, head, decided, waiting=False, **facts):
+    report = bft_node(name, head, 30_000, **facts)
+    return replace(report, status={**report.status, "decided": {**mark(decided), "waiting": waiting}})
 
+
+def test_a_node_that_has_missed_an_evm_revert_is_behind_although_its_chain_is_longer():
     nodes = [*(dev_node(name, 2, 14) for name in NAMES[:3]), dev_node("n3", 10, 11)]
     answer = why_stalled(reports(nodes, on("partition", "n3")))
     assert "#2 is the newest" in answer.headline
@@ -362,12 +363,7 @@ def test_a_fault_is_named_even_if_the_missing_votes_are_those_of_other_nodes():
 
 
 def test_the_pool_of_a_node_that_cannot_go_on_does_not_make_a_development_network_stalled():
-    def dev_node(name, decided, **facts):
-        report = bft_node(name, decided, 30_000, **facts)
-        return replace(report, status={**report.status, "decided": {**mark(decided), "waiting": bool(facts)}})
-
-    answer = why_stalled(
-        reports([*(dev_node(name, 4) for name in NAMES[:3]), dev_node("n3", 1, refusedDecision="0x1")])
-    )
+    stuck = dev_node("n3", 1, 1, waiting=True, refusedDecision="0x1")
+    answer = why_stalled(reports([*(dev_node(name, 4, 4) for name in NAMES[:3]), stuck]))
     assert "#4 is the newest" in answer.headline
     assert [cause.nodes for cause in answer.causes] == [("n3",)]

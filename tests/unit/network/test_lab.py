@@ -2,6 +2,7 @@
 
 import asyncio
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -12,6 +13,7 @@ from evmesh.network.invariants import Invariant, InvariantViolated
 from evmesh.network.lab.compose import compose_document, sides_of
 from evmesh.network.manifest import Manifest
 from evmesh.network.patience import patient
+from evmesh.network.start import AsyncNet
 from evmesh.node.primitives.scalars import ETHER
 
 
@@ -240,6 +242,11 @@ def test_the_same_verbs_awaited():
             return await counter.read("number", node=3)
 
     assert asyncio.run(story()) == 1
+
+
+def test_a_program_can_make_an_async_net_with_its_own_threads():
+    with Network(on="simulator", nodes=1) as net, ThreadPoolExecutor(1) as pool:
+        assert asyncio.run(AsyncNet(net, pool).rpc(0, "eth_chainId")) == "0x7a69"
 
 
 def test_use_outside_of_the_block_says_where_the_network_runs():
