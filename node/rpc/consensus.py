@@ -189,10 +189,10 @@ def consensus(api: Api) -> Json:
     ``prevotes`` and ``precommits`` of the round by block, the locked and the valid block, ``evidence``,
     ``refusedDecision`` (a block that a quorum has decided and that this node finds invalid),
     ``refusedProposals`` (``proposer``, ``hash`` and ``why`` of the last 16 at this height). pos: ``slot``, ``epoch``,
-    ``nextSlotInMs``, ``head``, ``justified``, ``finalized``, ``votes`` of the epoch, ``missing`` votes, ``slashed``,
-    ``tree`` (as in evmesh_blockTree), ``refusedBlocks`` (``hash``, ``number`` and ``why`` of up to 16 invalid blocks
-    that finality has not excluded yet), ``wallClockAheadMs`` (by how much this node's clock is ahead of the time that
-    it uses for slots; not 0 while most peers have another time).
+    ``nextSlotInMs``, ``head``, ``justified``, ``finalized``, ``votes`` of the epoch, ``missing`` (validators that gave
+    no vote in their last slot, nor since), ``slashed``, ``tree`` (as in evmesh_blockTree), ``refusedBlocks`` (``hash``,
+    ``number`` and ``why`` of up to 16 invalid blocks that finality has not excluded yet), ``wallClockAheadMs`` (by how
+    much this node's clock is ahead of the time that it uses for slots; not 0 while most peers have another time).
     """
     answer: Json = plain(dict(api.backend.consensus.inspect()))
     return answer

@@ -42,7 +42,14 @@ def inspect_tree(tree: BlockTree, pool: StatementPool, clock: SlotClock, wall_ms
     duties = tree.transition.duties(state, epoch)
     addresses = rules.validators.addresses
     votes = pool.votes(epoch)
-    due = [index for past in range(epoch * rules.slots_per_epoch, slot + 1) for index in duties.committee(past)]
+    first = epoch * rules.slots_per_epoch
+    voting_slots = {index: at for at in range(first, first + rules.slots_per_epoch) for index in duties.committee(at)}
+    # a validator whose slot has not ended yet is judged by the epoch before
+    due = [
+        addresses[index]
+        for index, at in sorted(voting_slots.items())
+        if at < slot or (epoch > 0 and addresses[index] not in pool.votes(epoch - 1))
+    ]
     return {
         "height": head.header.number + 1,
         "step": "running",
@@ -65,7 +72,7 @@ def inspect_tree(tree: BlockTree, pool: StatementPool, clock: SlotClock, wall_ms
             }
             for vote in votes.values()
         ],
-        "missing": [to_data(addresses[index]) for index in due if addresses[index] not in votes],
+        "missing": [to_data(validator) for validator in due if validator not in votes],
         "slashed": [to_data(addresses[index]) for index, _ in state.exits],
         "evidence": [
             {"validator": to_data(validator), "kind": conviction(found)} for validator, found in pool.evidence.items()

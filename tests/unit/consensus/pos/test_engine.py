@@ -13,6 +13,7 @@ from evmesh.node.consensus.pos.core import PosEngine
 from evmesh.node.consensus.pos.messages import Attestation, Body, GetBlocksByRoot, SignedBlock, Slashing
 from evmesh.node.consensus.pos.protection import SlashingProtection
 from evmesh.node.consensus.pos.state import ChainState, decode_state
+from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.primitives.scalars import Address
 from tests.unit.consensus.pos.net import GENESIS, Net, Node, shared_keys
 from tests.unit.consensus.pos.scenes import address, block_of, rules, signed
@@ -89,6 +90,17 @@ def test_a_third_down_finality_stands_and_comes_back() -> None:
     net.run(20)
     agree(net)
     assert net.nodes[3].stored[net.nodes[3].finalized][0].number > final + 10
+
+
+def test_the_missing_votes_are_the_same_at_each_moment_of_an_epoch() -> None:
+    net = net_of().start()
+    net.run(10)
+    net.nodes[3].stop()
+    net.run(4)
+    silent = {to_data(key) for key in net.nodes[3].keys}
+    for _ in range(40):
+        net.run(0.1)
+        assert set(net.nodes[0].engine.inspect()["missing"]) == silent
 
 
 def test_partition_forks_and_heals_with_a_reorganisation() -> None:
