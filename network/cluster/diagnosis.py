@@ -90,8 +90,9 @@ class Answer:
 
 def why(reports: Reports) -> Answer:
     """The most important problem: there are no blocks, or they do not become final."""
-    stalled = why_stalled(reports)
-    return why_not_final(reports) if stalled.well else stalled
+    stalled, final = why_stalled(reports), why_not_final(reports)
+    finality_has_stopped = bool(final.votes)
+    return final if stalled.well or (finality_has_stopped and stalled.pace != "stopped") else stalled
 
 
 def why_stalled(reports: Reports) -> Answer:
@@ -189,7 +190,8 @@ def _going_on(reports: Reports, best: NodeReport, headline: str, slower: str) ->
     absent = [*_absent(reports), *reports.behind, *reports.flaws]
     causes = causes_of(reports, {best.name: absent}, ())
     if slower:
-        causes = causes or spoiling(reports)
+        named = {(cause.fault, cause.since) for cause in causes}
+        causes += [cause for cause in spoiling(reports) if (cause.fault, cause.since) not in named]
     return Answer(not (absent or slower), headline, causes=tuple(causes), pace="slower" if slower else "steady")
 
 
@@ -224,7 +226,8 @@ def _pos_stalled(reports: Reports) -> Answer:
     unheard = [report.name for report in reports.nodes if not report.answers or reports.cuts(report.name, best.name)]
     if gap <= max(2, 2 * (reports.pace_ms or 0) // reports.block_time_ms, _usual_gap(reports, unheard)):
         slower = _slower(reports) or (f" slowly, {listed(unheard)} propose none" if gap > 2 else "")
-        return _going_on(reports, best, f"Blocks come{slower}: {where}.", slower)
+        but = " But they do not become final: see evmesh why not-finalized." if _pos_not_final(reports).votes else ""
+        return _going_on(reports, best, f"Blocks come{slower}: {where}.{but}", slower)
     if started := _just_started(reports):
         return _going_on(reports, best, f"{started} and are about to propose #{best.number('head') + 1}.", "")
     absent = [*_absent(reports), *reports.behind]

@@ -6,7 +6,7 @@ import pytest
 
 from evmesh.network.client import NodeClient
 from evmesh.network.cluster.branches import bft_tip, draw, unfinalized
-from evmesh.network.cluster.diagnosis import why_not_final, why_stalled
+from evmesh.network.cluster.diagnosis import why, why_not_final, why_stalled
 from evmesh.network.cluster.fault_board import Board
 from evmesh.network.cluster.node_flaws import Flaws
 from evmesh.network.cluster.pending import why_waits
@@ -163,6 +163,22 @@ def test_slower_is_not_stopped(engine):
     # one long wait long ago is no pace
     steady = known([bft_node(name, 9, 900) for name in NAMES], times=[0, 60, 61, 62, 63, 64, 65])
     assert (why_stalled(steady).well, why_stalled(steady).pace) == (True, "steady")
+
+
+def test_a_dead_node_does_not_hide_another_reason_for_slow_blocks():
+    board = on("crash", "n2").with_fault(FaultAction(0, "loss", ("n3",), {"share": 0.9}))
+    nodes = [NodeReport(name, "stopped") if name == "n2" else pos_node(name, 9, 7, {}) for name in NAMES]
+    answer = why_stalled(known(nodes, "pos", times=range(0, 40, 4), board=board))
+    assert [cause.fault for cause in answer.causes] == ["crash", "loss"]
+
+
+def test_blocks_that_come_do_not_hide_that_finality_has_stopped():
+    nodes = [pos_node(name, 20, 11, {"n0": "0xc3", "n1": "0xc3"}, ("n2", "n3")) for name in NAMES[:3]]
+    board = on("silent-voter", "n2").with_fault(FaultAction(0, "crash", ("n3",)))
+    stopped = reports([*nodes, NodeReport("n3", "stopped")], board, "pos")
+    assert why_stalled(stopped).headline.endswith("But they do not become final: see evmesh why not-finalized.")
+    assert {cause.fault for cause in why(stopped).causes} == {"silent-voter", "crash"}
+    assert "final" not in why_stalled(reports([pos_node(name, 13, 11, {}) for name in NAMES], engine="pos")).headline
 
 
 def test_empty_slots_of_dead_proposers_are_no_standstill():
