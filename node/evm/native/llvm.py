@@ -11,6 +11,7 @@ import importlib.util
 from collections.abc import Iterable
 from typing import Any, Final
 
+from evmesh.node.evm.native import elf
 from evmesh.node.runtime.platform import system
 
 OPTIMISATION_LEVEL: Final = 2
@@ -36,8 +37,17 @@ def compiler_version() -> str:
 
 
 def target() -> str:
-    """The system, processor and useful features for which the object file is made. Does not load LLVM."""
-    return f"{system.NAME} {system.PROCESSOR} {target_features()}"
+    """The system, processor, features and addressing for which the object file is made. Does not load LLVM."""
+    return f"{system.NAME} {system.PROCESSOR} {target_features()} {_addressing()}"
+
+
+def _addressing() -> dict[str, str]:
+    """How code refers to functions and data: by their distance for evmesh's loader, by whole addresses for LLVM's.
+
+    LLVM puts each section wherever there is room, and on macOS it adds no jumps to the C library, which is gigabytes
+    away. A distance is too short for both.
+    """
+    return {"reloc": "pic", "codemodel": "small"} if elf.fits() else {"reloc": "static", "codemodel": "large"}
 
 
 def target_triple() -> str:
@@ -60,7 +70,7 @@ def compile_object(ir: str, level: int = OPTIMISATION_LEVEL) -> bytes:
     module = llvm.parse_assembly(ir)
     module.verify()
     machine = llvm.Target.from_triple(target_triple()).create_target_machine(
-        features=target_features(), opt=level, reloc="pic", codemodel="default", jit=True
+        features=target_features(), opt=level, jit=True, **_addressing()
     )
     options = llvm.create_pipeline_tuning_options(speed_level=level)
     passes = llvm.create_pass_builder(machine, options)

@@ -219,9 +219,8 @@ def prepare(say: Callable[[str], None], directory: Path | None = None) -> bytes:
     """
     if not llvm.is_installed():
         raise NativeUnavailable("llvmlite is not installed")
-    # separate results for the two loaders, because LLVM may fail on an object that ours can load
     path = _path(directory)
-    kept = path.with_suffix(".tried-here" if elf.fits() else ".tried-by-llvm")
+    kept = path.with_suffix(".tried")
     verdict = read(kept)
     if verdict:
         raise NativeUnavailable(f"{verdict.decode()}; to try again remove {kept}")

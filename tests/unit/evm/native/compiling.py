@@ -28,13 +28,9 @@ def load(*functions: Callable[..., Any], level: int = 2) -> dict[str, int]:
     return loaded.addresses
 
 
-def in_a_small_process(function: Callable[[], None]) -> None:
-    """Call a function of a test's module in a new process: what LLVM itself loads needs room close together.
-
-    Its memory manager lays sections where room is, and aborts where that is further than a relative address reaches:
-    a test run that has mapped gigabytes met it.
-    """
-    program = f"from {function.__module__} import {function.__name__} as run; run()"
+def in_another_process(function: Callable[..., None], *arguments: str) -> None:
+    """Call a function of a test's module in a new process, because LLVM aborts if it cannot load an object."""
+    program = f"from {function.__module__} import {function.__name__} as run; run(*{arguments})"
     root = Path(__file__).parents[4]
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, cwd=root)
     assert done.returncode == 0, done.stderr

@@ -13,7 +13,7 @@ from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.evm.native import elf, llvm, object_file
 from evmesh.node.evm.native.compiler.module import HANDLER_AT
 from evmesh.node.evm.native.elf import BadObject, ElfImage
-from tests.unit.evm.native.compiling import in_a_small_process, needs_llvm
+from tests.unit.evm.native.compiling import in_another_process, needs_llvm
 
 pytestmark = [needs_llvm, pytest.mark.skipif(not elf.fits(), reason="LLVM loads objects here")]
 NAMES = (*object_file.EXPORTS, HANDLER_AT)
@@ -34,7 +34,7 @@ def keccak_at(address: int, data: bytes) -> bytes:
 
 def test_functions_run_as_when_llvm_loads_them(content: bytes) -> None:
     assert content  # compiled here, not in the process that has to load it
-    in_a_small_process(run_functions_of_both_loaders)
+    in_another_process(run_functions_of_both_loaders)
 
 
 def run_functions_of_both_loaders() -> None:

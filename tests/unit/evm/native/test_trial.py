@@ -61,7 +61,7 @@ def test_an_object_that_crashes_is_told_and_remembered(
     with pytest.raises(NativeUnavailable, match="crashed when it was tried") as caught:
         object_file.load()
     assert started == ["run"], "the verdict is kept"
-    (kept,) = tmp_path.glob("native/*.tried-*")
+    (kept,) = tmp_path.glob("native/*.tried")
     assert str(caught.value).endswith(f"to try again remove {kept}")
     kept.unlink()
     with pytest.raises(Crashed):
@@ -101,4 +101,4 @@ def test_only_what_would_happen_again_is_remembered(
     monkeypatch.setattr(object_file, "run_apart", lambda *words, **options: ended)
     with pytest.raises(NativeUnavailable, match=words):
         object_file.load(directory=tmp_path)
-    assert len(list(tmp_path.glob("*.tried-*"))) == kept
+    assert len(list(tmp_path.glob("*.tried"))) == kept
