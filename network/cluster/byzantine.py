@@ -15,6 +15,7 @@ from evmesh.network.cluster.process import ProcessRecord
 from evmesh.network.cluster.run_directory import DEV_KEYS_FILE, RunDirectory, moved_config
 from evmesh.network.failures import Failure
 from evmesh.node.runtime.own_program import own_program
+from evmesh.node.storage.lmdb_locks import release_locks
 
 BY_PROCESS: Final = ("amnesia", "twins")
 """The kinds that affect the process. For all others the node runs the lying program."""
@@ -64,6 +65,7 @@ def start_twin(run: RunDirectory, node: str, peers: Sequence[str] = ()) -> Proce
     bootnodes = [f"evmesh://{other.node_id}@{ports.address(host, other.p2p_port)}" for other in dialled]
     text = moved_config(run.config_file(node).read_text("utf-8"), http_port, p2p_port, bootnodes)
     (folder / "node.toml").write_text(re.sub(r"(?m)^name = .*$", f'name = "{node}-twin"', text, count=1), "utf-8")
+    release_locks(folder / "db")
     shutil.rmtree(folder / "db", ignore_errors=True)
     node_disk.copy_database(run, node, folder / "db")
     (folder / "node.key").unlink(missing_ok=True)

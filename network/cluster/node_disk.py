@@ -16,6 +16,7 @@ from evmesh.network.patience import patient
 from evmesh.node.runtime.platform import limits
 from evmesh.node.storage import schema
 from evmesh.node.storage.database import Batch, Database, DatabaseLocked
+from evmesh.node.storage.lmdb_locks import release_locks
 from evmesh.node.types.engines import ENGINES
 
 LOCK_SECONDS: Final = 5.0
@@ -25,6 +26,7 @@ TORN_RECORD: Final = (1000).to_bytes(4, "big") + b"the power went while this was
 
 def lose_disk(run: RunDirectory, node: str) -> None:
     """Delete the database of a stopped node, with the chain, the state and the consensus log. Its keys stay."""
+    release_locks(run.database_dir(node))
     shutil.rmtree(run.database_dir(node), ignore_errors=True)
 
 

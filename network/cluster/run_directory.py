@@ -44,6 +44,7 @@ from evmesh.network.failures import BadInput, Busy, Failure
 from evmesh.network.faults.kinds import BUG_FILE
 from evmesh.network.interrupts import BeforeTermination
 from evmesh.node.primitives.frozen import frozen
+from evmesh.node.storage.lmdb_locks import release_locks
 
 FORMAT: Final = 1
 REMOTE_FOLDER: Final = "remote"
@@ -283,6 +284,7 @@ class RunDirectory:
             raise Busy(
                 f"network {self.name} is running ({', '.join(running)})", f"stop it first: evmesh down {self.name}"
             )
+        release_locks(self.path)
         # evmesh anvil deletes the same files when its nodes have stopped
         while self.path.exists():
             with contextlib.suppress(FileNotFoundError):

@@ -14,7 +14,7 @@ from evmesh.network.remote.endpoint import Call, Endpoint, RemoteFailed
 from evmesh.node.chain.pinned_facts import CALL_BYTES_MIN, stored_as
 from evmesh.node.primitives.hexadecimal import from_data
 from evmesh.node.primitives.scalars import Address, Hash32
-from evmesh.node.storage.shared_database import SharedDatabase
+from evmesh.node.storage.shared_database import SharedDatabase, taking_turns
 
 ADDRESS_BYTES: Final = 20
 SLOT_FACT_BYTES: Final = 52
@@ -36,7 +36,7 @@ class Fetching:
     def __init__(self, source: Source, facts: SharedDatabase) -> None:
         self._source = source
         self._facts = facts
-        self._cache = SharedDatabase(Path(source.cache), writable=True) if source.cache else None
+        self._cache = Path(source.cache) if source.cache else None
         self._endpoints = [Endpoint(url, source) for url in source.urls]
         self._root = Hash32(bytes.fromhex(source.state_root[2:]))
         self._tag = hex(source.number)
@@ -44,19 +44,17 @@ class Fetching:
         self._running: dict[asyncio.Task[None], None] = {}
 
     async def close(self) -> None:
-        """Stop all requests, and close the connections and the cache."""
+        """Stop all requests, and close the connections."""
         for task in list(self._running):
             task.cancel()
         for endpoint in self._endpoints:
             await endpoint.close()
-        if self._cache is not None:
-            self._cache.close()
 
     async def get(self, keys: Iterable[bytes]) -> None:
         """Return when the facts are stored. Raises NotFetched."""
-        missing = [
-            key for key in keys if self._facts.get(stored_as(key)) is None and not self._from_cache(stored_as(key))
-        ]
+        unknown = [key for key in keys if self._facts.get(stored_as(key)) is None]
+        cached = self._from_cache(unknown)
+        missing = [key for key in unknown if stored_as(key) not in cached]
         fresh = [key for key in missing if key not in self._wanted]
         if fresh:
             loop = asyncio.get_running_loop()
@@ -72,14 +70,17 @@ class Fetching:
     async def read(self, keys: Sequence[bytes]) -> Facts:
         """The facts as they are stored; for an account also its code. Raises NotFetched."""
         await self.get(keys)
-        return {name: value for key in keys for name, value in _stored(self._facts, stored_as(key)).items()}
+        return _stored(self._facts, keys)
 
-    def _from_cache(self, key: bytes) -> bool:
-        """Copy a fact from the cache; for an account also its code."""
-        facts = {} if self._cache is None else _stored(self._cache, key)
+    def _from_cache(self, keys: Sequence[bytes]) -> Facts:
+        """Copy those of the facts that the cache has, and return them."""
+        if self._cache is None or not keys:
+            return {}
+        with taking_turns(self._cache) as cache:
+            facts = _stored(cache, keys)
         if facts:
             self._facts.add(facts)
-        return bool(facts)
+        return facts
 
     async def _fetch(self, asked: dict[bytes, asyncio.Future[None]]) -> None:
         try:
@@ -87,7 +88,8 @@ class Fetching:
             checks = not self._source.proven or any(len(key) not in (ADDRESS_BYTES, SLOT_FACT_BYTES) for key in asked)
             facts = await self._from_somebody(lambda endpoint: self._from(endpoint, list(asked)), checks)
             if self._cache is not None:
-                self._cache.add(facts)
+                with taking_turns(self._cache) as cache:
+                    cache.add(facts)
             self._facts.add(facts)
             for future in asked.values():
                 future.set_result(None)
@@ -184,17 +186,19 @@ class Fetching:
         return answer
 
 
-def _stored(database: SharedDatabase, key: bytes) -> Facts:
-    """The fact; for an account also its code. Empty if it is not there."""
-    value = database.get(key)
-    if value is None:
-        return {}
-    facts = {key: value}
-    if len(key) == ADDRESS_BYTES and value:
-        code_hash = value[-32:]  # the last item of an account
-        code = database.get(code_hash)
-        if code is not None:
-            facts[code_hash] = code
+def _stored(database: SharedDatabase, keys: Sequence[bytes]) -> Facts:
+    """Those of the facts that the database has; for an account also its code."""
+    facts: Facts = {}
+    for key in map(stored_as, keys):
+        value = database.get(key)
+        if value is None:
+            continue
+        facts[key] = value
+        if len(key) == ADDRESS_BYTES and value:
+            code_hash = value[-32:]  # the last item of an account
+            code = database.get(code_hash)
+            if code is not None:
+                facts[code_hash] = code
     return facts
 
 

@@ -5,7 +5,10 @@ Each write is synced before it returns, so readers never see data that a power f
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import fcntl
+import os
+from collections.abc import Iterator, Mapping
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final
 from weakref import WeakValueDictionary
@@ -85,3 +88,23 @@ class SharedDatabase:
     def close(self) -> None:
         """Release the files, unless other objects of this process use them."""
         self._environment = None
+
+
+@contextmanager
+def taking_turns(path: Path) -> Iterator[SharedDatabase]:
+    """Open a database that several processes write, one process at a time. Raises DatabaseError.
+
+    On macOS a killed writer keeps LMDB's lock until all processes have closed the database. So none keeps it open.
+    """
+    try:
+        path.mkdir(mode=0o700, parents=True, exist_ok=True)
+        folder = os.open(path, os.O_RDONLY)
+    except OSError as error:
+        raise DatabaseError(f"{path} cannot be opened: {error}") from None
+    try:
+        with suppress(OSError):  # network file systems cannot lock a folder; LMDB's locks still apply
+            fcntl.flock(folder, fcntl.LOCK_EX)
+        with closing(SharedDatabase(path, writable=True)) as database:
+            yield database
+    finally:
+        os.close(folder)

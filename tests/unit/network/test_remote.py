@@ -2,7 +2,10 @@
 
 import asyncio
 import json
+import subprocess
+import sys
 
+import lmdb
 import pytest
 from aiohttp import web
 
@@ -239,6 +242,16 @@ async def test_a_cache_is_enough(tmp_path):
         await read_all(network)
         with pytest.raises(NotFetched, match="--fork-url"):
             await network.fetching.get([slot(TOKEN, 99)])
+
+
+async def test_a_network_that_is_killed_while_it_writes_the_cache_stops_no_other(tmp_path):
+    cache = str(tmp_path / "cache")
+    killed = f"import lmdb, os; writing = lmdb.open({cache!r}).begin(write=True); os.kill(os.getpid(), 9)"
+    async with Network(tmp_path / "one", [Remote()], cache=cache) as network:
+        await network.fetching.get([ANN])
+        lmdb.open(cache).close()  # refused if this process has it open; then macOS would keep the writer's lock
+        assert (await asyncio.to_thread(subprocess.run, [sys.executable, "-c", killed])).returncode == -9
+        await read_all(network)
 
 
 def test_secrets_stay_where_they_are(tmp_path):
