@@ -28,6 +28,7 @@ from evmesh.node.version import VERSION
 _PACKAGES = (
     "aiohttp",
     "btclib_secp256k1",
+    "certifi",
     "cryptography",
     "Crypto",
     "gmpy2",

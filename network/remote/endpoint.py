@@ -5,8 +5,11 @@ from __future__ import annotations
 import asyncio
 import json
 import random
+import ssl
 from collections.abc import Sequence
 from typing import Any, Final
+
+import certifi
 
 from evmesh.network.fork_source import Source, place_of, without_secrets
 from evmesh.node.primitives.json_rpc import METHOD_NOT_FOUND
@@ -113,8 +116,9 @@ class Endpoint:
             # proxies from the environment are only for other machines
             is_near = any(name in self.place for name in ("//127.", "//localhost", "//[::1]"))
             timeout = aiohttp.ClientTimeout(total=CALL_SECONDS)
+            connector = aiohttp.TCPConnector(ssl=_missing_roots() or True)
             self._session = aiohttp.ClientSession(
-                timeout=timeout, trust_env=not is_near, headers=dict(self._source.headers)
+                connector=connector, timeout=timeout, trust_env=not is_near, headers=dict(self._source.headers)
             )
         requests = [
             {"jsonrpc": "2.0", "id": index, "method": method, "params": parameters}
@@ -134,6 +138,10 @@ class Endpoint:
                     raise RemoteFailed(self.place, calls[0][0], f"HTTP {response.status}")
         except TimeoutError:
             raise _Again(f"no answer within {CALL_SECONDS:g} s") from None
+        except aiohttp.ClientConnectorCertificateError as error:
+            why = getattr(error.certificate_error, "verify_message", "invalid")
+            cause = f"its certificate is not trusted ({why}); SSL_CERT_FILE can name a file with your own authority"
+            raise RemoteFailed(self.place, calls[0][0], cause) from None
         except aiohttp.ClientError as error:
             raise _Again(f"no connection ({type(error).__name__})") from None  # the error's text can contain the URL
         except ValueError:
@@ -164,6 +172,12 @@ class Endpoint:
         if not isinstance(answer, dict) or "result" not in answer:
             raise RemoteFailed(self.place, method, "the answer is no JSON-RPC")
         return answer["result"]
+
+
+def _missing_roots() -> ssl.SSLContext | None:
+    """Mozilla's root certificates if this Python has none, like that of python.org on a Mac."""
+    paths = ssl.get_default_verify_paths()
+    return None if paths.cafile or paths.capath else ssl.create_default_context(cafile=certifi.where())
 
 
 def _seconds(text: str | None) -> float | None:
