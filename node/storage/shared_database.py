@@ -5,16 +5,15 @@ Each write is synced before it returns, so readers never see data that a power f
 
 from __future__ import annotations
 
-import fcntl
-import os
 from collections.abc import Iterator, Mapping
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any, Final
 from weakref import WeakValueDictionary
 
 import lmdb
 
+from evmesh.node.runtime.platform.cache_folder import locked
 from evmesh.node.storage.database import DatabaseError
 
 MAP_BYTES: Final = 1 << 34
@@ -23,6 +22,7 @@ MAP_BYTES: Final = 1 << 34
 The file only grows with its content.
 """
 READERS_MAX: Final = 512
+TURN_FILE: Final = "turn"
 _OPEN: Final[WeakValueDictionary[Path, Any]] = WeakValueDictionary()
 """The open environments of this process by folder, because LMDB must not open one twice."""
 
@@ -96,15 +96,5 @@ def taking_turns(path: Path) -> Iterator[SharedDatabase]:
 
     On macOS a killed writer keeps LMDB's lock until all processes have closed the database. So none keeps it open.
     """
-    try:
-        path.mkdir(mode=0o700, parents=True, exist_ok=True)
-        folder = os.open(path, os.O_RDONLY)
-    except OSError as error:
-        raise DatabaseError(f"{path} cannot be opened: {error}") from None
-    try:
-        with suppress(OSError):  # network file systems cannot lock a folder; LMDB's locks still apply
-            fcntl.flock(folder, fcntl.LOCK_EX)
-        with closing(SharedDatabase(path, writable=True)) as database:
-            yield database
-    finally:
-        os.close(folder)
+    with locked(path / TURN_FILE), closing(SharedDatabase(path, writable=True)) as database:
+        yield database

@@ -68,6 +68,7 @@ LAZY_IMPORTS: dict[tuple[str, str], str] = {
     ("node.runtime.http_client", "aiohttp"): "only a node with another execution client needs it",
     ("network.page.process", "network.page.server"): "the page costs nothing until somebody opens it",
     ("node.runtime.event_loop", "uvloop"): "the one loop switch: the fast event loop where it is installed",
+    ("node.storage.lmdb_locks", "lmdb"): "each command imports the module, and few delete a database",
     ("node.telemetry.metrics", "prometheus_client"): "metrics cost nothing until they are scraped",
     ("network.__main__", "network.cli"): "Ctrl-C while it loads must not end in a traceback",
     ("network.cli.output", "rich"): "a command that prints JSON need not pay for tables",

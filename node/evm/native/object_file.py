@@ -9,10 +9,9 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-import importlib
 import os
 import tempfile
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any, Final, Protocol
 
@@ -33,7 +32,7 @@ from evmesh.node.evm.native.runtime import (
     world,
 )
 from evmesh.node.runtime.own_program import run_apart
-from evmesh.node.runtime.platform.cache_folder import cache_folder, is_ours_alone
+from evmesh.node.runtime.platform.cache_folder import cache_folder, is_ours_alone, locked
 
 EXPORTS: Final[dict[str, Callable[..., Any]]] = {
     "run_message": calls.run_message,
@@ -166,7 +165,7 @@ def _obtain(say: Callable[[str], None], path: Path) -> bytes:
     found = read(path)
     if found is not None:
         return found
-    with _alone(path.parent):
+    with locked(path.parent / LOCK_FILE):
         found = read(path)
         if found is not None:
             return found
@@ -175,25 +174,6 @@ def _obtain(say: Callable[[str], None], path: Path) -> bytes:
         with contextlib.suppress(OSError):
             write(path, content)
     return content
-
-
-@contextlib.contextmanager
-def _alone(directory: Path) -> Iterator[None]:
-    """Lock the folder. If the system has no locks, continue without one."""
-    try:
-        directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-        flags = os.O_RDWR | os.O_CREAT | getattr(os, "O_CLOEXEC", 0) | getattr(os, "O_NOFOLLOW", 0)
-        lock = os.open(directory / LOCK_FILE, flags, 0o600)
-    except OSError:
-        yield
-        return
-    try:
-        with contextlib.suppress(ImportError):  # not on Windows
-            locks = importlib.import_module("fcntl")
-            locks.flock(lock, locks.LOCK_EX)
-        yield
-    finally:
-        os.close(lock)
 
 
 class LoadedObject(Protocol):

@@ -9,5 +9,5 @@ allocator        tells glibc to return memory            does nothing
 mapped_files     releases LMDB's pages                   does nothing
 file_systems     reads the type of a file system from mount, which has another format on each system
 port_holder      finds in /proc who listens on a port    does nothing
-cache_folder     where compiled code is cached, and whether only this user can write there
+cache_folder     where caches are, whether only this user can write there, and locks for their files
 """

@@ -1,9 +1,12 @@
-"""The folder for compiled code. evmesh runs that code, so only the user or root may write to the folder."""
+"""The folders of caches. evmesh runs compiled code from them, so only the user or root may write there."""
 
 from __future__ import annotations
 
+import contextlib
+import importlib
 import os
 import stat
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
@@ -30,3 +33,22 @@ def is_ours_alone(path: Path) -> bool:
         return True
     found = path.lstat()
     return not stat.S_ISLNK(found.st_mode) and found.st_uid in (0, os.getuid()) and not found.st_mode & 0o022
+
+
+@contextlib.contextmanager
+def locked(file: Path) -> Iterator[None]:
+    """Wait until no other process has locked this file, and lock it. If that is not possible, go on without a lock."""
+    try:
+        file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        flags = os.O_RDWR | os.O_CREAT | getattr(os, "O_CLOEXEC", 0) | getattr(os, "O_NOFOLLOW", 0)
+        lock = os.open(file, flags, 0o600)
+    except OSError:
+        yield
+        return
+    try:
+        with contextlib.suppress(ImportError):  # not on Windows
+            locks = importlib.import_module("fcntl")
+            locks.flock(lock, locks.LOCK_EX)
+        yield
+    finally:
+        os.close(lock)
