@@ -7,6 +7,7 @@ import pytest
 from evmesh.network.cluster import companion
 from evmesh.network.cluster.readiness import wait_height, wait_until
 from evmesh.network.cluster.run_directory import RunDirectory
+from tests.platforms import needs_linux
 
 
 def states(cluster):
@@ -91,6 +92,7 @@ def test_wrong_clocks_and_slow_nodes(cluster, load_on):
     load.check_nothing_lost()
 
 
+@needs_linux
 def test_disks_fill_tear_and_get_lost(cluster, load_on):
     with load_on(cluster, ("n0", "n1"), pause=0.02) as load:
         cluster.json("disk", "n3", "--full")

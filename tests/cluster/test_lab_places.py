@@ -6,6 +6,7 @@ from evmesh import Network
 from evmesh.network.cluster.fault_hands import steering_of
 from evmesh.network.failures import Failure
 from evmesh.network.lab.processes import ProcessNet
+from tests.platforms import needs_linux
 
 HOUR_MS = 3_600_000
 
@@ -28,6 +29,7 @@ def test_a_node_answers_as_soon_as_its_fault_has_ended(net):
         assert faults_on(net) == [], kind
 
 
+@needs_linux
 def test_a_restart_ends_the_faults_of_the_old_process(net):
     net.fault("kill-between-effects", 0, effects=1000)
     net.fault("full-disk", 0, free_bytes=0)

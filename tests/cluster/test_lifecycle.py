@@ -21,6 +21,7 @@ from evmesh.network.cluster.process import ProcessRecord, kill_all
 from evmesh.network.cluster.readiness import wait_height
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.provision import begin
+from tests.platforms import needs_linux
 
 
 def wait_line(process, text):
@@ -151,6 +152,7 @@ def test_a_killed_network_goes_on_at_once(shell):
     shell.json("down", "killed", "--remove")
 
 
+@needs_linux
 def test_a_busy_port_is_named_with_its_holder(shell):
     with socket.socket() as holder:
         holder.bind(("127.0.0.1", 0))

@@ -29,7 +29,7 @@ def test_one_variable_forces_them() -> None:
 
 
 def test_without_llvmlite_one_line_says_so() -> None:
-    assert lines_of(NO_LLVMLITE + LOOK) == [
+    assert lines_of(NO_LLVMLITE + LOOK, EVMESH_PLAIN_PLATFORM="0") == [
         "no native EVM here: llvmlite is not installed; the plain one runs",
         "tiny-keccak False evmesh.node.crypto.bn254_in_python",
     ]

@@ -2,7 +2,6 @@
 
 import json
 import re
-import sys
 
 import pytest
 
@@ -127,7 +126,6 @@ def test_pytest_does_not_rewrite_the_modules_of_evmesh(run):
 
 @pytest.mark.campaign
 @pytest.mark.cluster
-@pytest.mark.skipif(sys.platform != "linux", reason="processes are told apart through /proc")
 def test_the_same_test_on_processes(run, pytester):
     text = (
         DOUBLE_SPEND.replace("wait_blocks(2)", "wait_blocks(1)")

@@ -42,7 +42,7 @@ def lines_of(**environment):
 
 def test_uvloop_runs():
     pytest.importorskip("uvloop")
-    assert lines_of()[0] == "uvloop"
+    assert lines_of(EVMESH_PLAIN_PLATFORM="0")[0] == "uvloop"
 
 
 def test_without_it_a_read_takes_at_most_64_kb():

@@ -14,6 +14,7 @@ from evmesh.node.evm.native.machine import load_machine
 from evmesh.node.evm.native.precompiled import compiled_blake2f
 from evmesh.node.evm.precompiles.hashes import ROUNDS_IN_PYTHON
 from evmesh.node.evm.precompiles.table import BLAKE2F
+from tests.platforms import needs_fast_code
 from tests.unit.evm.native.compiling import needs_llvm
 
 pytestmark = needs_llvm
@@ -37,6 +38,7 @@ def _compiled() -> blake2f.Compress:
     return compiled_blake2f(object_file.load())
 
 
+@needs_fast_code
 def test_a_native_machine_brings_it(monkeypatch: pytest.MonkeyPatch) -> None:
     arguments = 12, bytes(64), bytes(128), bytes(16), True
     monkeypatch.setattr(blake2f, "_compiled", [])
@@ -46,6 +48,7 @@ def test_a_native_machine_brings_it(monkeypatch: pytest.MonkeyPatch) -> None:
     assert blake2f.compress(*arguments) == wanted
 
 
+@needs_fast_code
 def test_a_plain_machine_loads_it_for_many_rounds(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(blake2f, "_compiled", [])
     precompiled.look_for_it.cache_clear()

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import mmap
 import random
+import signal
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -337,16 +339,17 @@ def test_beyond_an_area_there_is_nothing(monkeypatch: pytest.MonkeyPatch) -> Non
         "ctypes.memset(area.address, 1, area.size); assert area.address % {alignment} == 0;"
         "ctypes.memset(area.address + {at}, 1, 1)"
     )
-    for size, alignment, at, code in (
-        (4096, 1, 4095, 0),
-        (4096, 1, 4096, -11),
-        (4096, 1, -1, -11),
-        (200_000, 65_536, 262_144, -11),
-        (104, 1, 104, -11),
+    page, crash = mmap.PAGESIZE, (-signal.SIGSEGV, -signal.SIGBUS)  # macOS sends the second
+    for size, alignment, at, codes in (
+        (page, 1, page - 1, (0,)),
+        (page, 1, page, crash),
+        (page, 1, -1, crash),
+        (200_000, 65_536, 262_144, crash),
+        (104, 1, 104, crash),
     ):
         given = text.format(size=size, alignment=alignment, at=at)
         done = subprocess.run([sys.executable, "-c", given], capture_output=True, check=False)
-        assert done.returncode == code, (size, alignment, at, done.stderr[-300:])
+        assert done.returncode in codes, (size, alignment, at, done.stderr[-300:])
     guarded = NativeMachine(object_file.load())
     assert run_on(guarded, NESTED, others={OTHER: WRITING}) == run_on(Interpreter(), NESTED, others={OTHER: WRITING})
 

@@ -19,6 +19,7 @@ from evmesh.node.trie.batch_update import update
 from evmesh.node.trie.node_cache import NodeCache
 from evmesh.node.trie.nodes import MissingNode
 from evmesh.node.trie.trie import Trie
+from tests.platforms import needs_fast_code
 from tests.unit.evm.native.compiling import needs_llvm
 
 pytestmark = [needs_llvm, pytest.mark.skipif(not object_functions.layout_is_known(), reason="another kind of Python")]
@@ -109,6 +110,7 @@ def test_a_missing_node_is_named_and_nothing_is_left_in_memory() -> None:
     assert sys.getallocatedblocks() - before < 30 * len(pairs) / 2
 
 
+@needs_fast_code
 def test_a_native_machine_brings_them() -> None:
     compiled.functions.clear()
     load_machine()

@@ -10,11 +10,13 @@ from pathlib import Path
 
 import pytest
 
-from evmesh.node.runtime.platform import allocator
+from evmesh.node.runtime.platform import allocator, system
 from evmesh.node.runtime.workers import ThreadWorkers
 
 MB = 2**20
-glibc = pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="only glibc's allocator is told anything")
+glibc = pytest.mark.skipif(
+    not system.IS_LINUX or platform.libc_ver()[0] != "glibc", reason="evmesh only changes glibc's allocator"
+)
 
 # Large values between small ones that stay: freed ones leave a heap only when they had mappings of their own, and the
 # first line raises the size from which they do, unless that is fixed.

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 import threading
 from pathlib import Path
 
@@ -11,8 +10,9 @@ import pytest
 from evmesh.node.runtime.platform import mapped_files
 from evmesh.node.storage.database import Batch
 from evmesh.node.storage.lmdb_database import ENTRIES_BETWEEN_LOOKS, LmdbDatabase
+from tests.platforms import needs_linux
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux tells a process about its maps")
+pytestmark = needs_linux
 MB = 2**20
 VALUE = bytes(range(250)) * 16
 
