@@ -150,6 +150,7 @@ def test_malformed_bodies_get_an_error_and_harm_nobody(cluster, body):
             status = 200
     except urllib.error.HTTPError as error:
         answer, status = {"error": error.reason}, error.code
+        error.close()
     assert status < 500
     assert "error" in (answer[0] if isinstance(answer, list) else answer)
     assert cluster.clients[0].block_number() >= 0

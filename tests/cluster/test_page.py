@@ -54,7 +54,8 @@ def test_every_button_does_what_its_command_does(network):
     assert page.do(do="reorg", depth=1).startswith("reorg on n")
     with pytest.raises(urllib.error.HTTPError) as refused:
         page.do(do="reorg", depth=30)
-    assert "can be replaced" in json.load(refused.value)["error"]
+    with refused.value as response:
+        assert "can be replaced" in json.load(response)["error"]
 
 
 def test_everything_is_there_and_nothing_leaves_the_machine(seen, network):
