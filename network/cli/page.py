@@ -11,7 +11,7 @@ from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import BadInput, Failure
 
 
-@click.command(epilog="\b\nExamples:\n  evmesh page\n  xdg-open $(evmesh page)   on a Mac: open\n")
+@click.command(epilog="\b\nExamples:\n  evmesh page\n  xdg-open $(evmesh page)\n  open $(evmesh page)\n")
 @on_network()
 def page(run: RunDirectory, out: Output) -> None:
     """Print the address of the cluster page. Restarts its process if it has ended."""

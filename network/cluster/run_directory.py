@@ -27,6 +27,7 @@ one.
 from __future__ import annotations
 
 import contextlib
+import errno
 import json
 import os
 import random
@@ -285,10 +286,13 @@ class RunDirectory:
                 f"network {self.name} is running ({', '.join(running)})", f"stop it first: evmesh down {self.name}"
             )
         release_locks(self.path)
-        # evmesh anvil deletes the same files when its nodes have stopped
         while self.path.exists():
-            with contextlib.suppress(FileNotFoundError):
+            try:
                 shutil.rmtree(self.path)
+            except OSError as error:
+                # evmesh anvil may be doing the same: it deletes files, and its release_locks can create one
+                if error.errno not in (errno.ENOENT, errno.ENOTEMPTY):
+                    raise
 
 
 def moved_config(text: str, http_port: int, p2p_port: int, bootnodes: Iterable[str]) -> str:

@@ -1,5 +1,6 @@
 """Run directories: names, links, finding them, refusing what is not ours."""
 
+import errno
 import json
 import os
 import stat
@@ -94,7 +95,8 @@ def test_broken_network_files_are_named(make_run, text):
     assert run.node_names() == []
 
 
-def test_two_commands_may_delete_the_same_network(make_run, monkeypatch):
+@pytest.mark.parametrize("code", [errno.ENOENT, errno.ENOTEMPTY], ids=["a file is gone", "a lock file is back"])
+def test_two_commands_may_delete_the_same_network(make_run, monkeypatch, code):
     run = make_run("calm-otter")
     delete = run_directory.shutil.rmtree
     calls = []
@@ -102,7 +104,7 @@ def test_two_commands_may_delete_the_same_network(make_run, monkeypatch):
     def after_another(path):
         calls.append(path)
         if len(calls) == 1:
-            raise FileNotFoundError(path)
+            raise OSError(code, path)
         delete(path)
 
     monkeypatch.setattr(run_directory.shutil, "rmtree", after_another)
