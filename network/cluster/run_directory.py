@@ -290,7 +290,7 @@ class RunDirectory:
             try:
                 shutil.rmtree(self.path)
             except OSError as error:
-                # evmesh anvil may be doing the same: it deletes files, and its release_locks can create one
+                # evmesh anvil may be deleting this folder too, and its release_locks can create a lock file again
                 if error.errno not in (errno.ENOENT, errno.ENOTEMPTY):
                     raise
 

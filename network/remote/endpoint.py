@@ -116,7 +116,7 @@ class Endpoint:
             # proxies from the environment are only for other machines
             is_near = any(name in self.place for name in ("//127.", "//localhost", "//[::1]"))
             timeout = aiohttp.ClientTimeout(total=CALL_SECONDS)
-            connector = aiohttp.TCPConnector(ssl=_missing_roots() or True)
+            connector = aiohttp.TCPConnector(ssl=_fallback_roots() or True)
             self._session = aiohttp.ClientSession(
                 connector=connector, timeout=timeout, trust_env=not is_near, headers=dict(self._source.headers)
             )
@@ -174,7 +174,7 @@ class Endpoint:
         return answer["result"]
 
 
-def _missing_roots() -> ssl.SSLContext | None:
+def _fallback_roots() -> ssl.SSLContext | None:
     """Mozilla's root certificates if this Python has none, like that of python.org on a Mac."""
     paths = ssl.get_default_verify_paths()
     return None if paths.cafile or paths.capath else ssl.create_default_context(cafile=certifi.where())

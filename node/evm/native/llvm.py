@@ -42,10 +42,10 @@ def target() -> str:
 
 
 def _addressing() -> dict[str, str]:
-    """How code refers to functions and data: by their distance for evmesh's loader, by whole addresses for LLVM's.
+    """How code refers to functions and data: relative addresses for evmesh's loader, absolute ones for LLVM's.
 
-    LLVM puts each section wherever there is room, and on macOS it adds no jumps to the C library, which is gigabytes
-    away. A distance is too short for both.
+    With LLVM's loader, a relative address may not reach its target: the loader puts sections far apart, and on macOS
+    it adds no stubs for calls of the C library, which is gigabytes away.
     """
     return {"reloc": "pic", "codemodel": "small"} if elf.fits() else {"reloc": "static", "codemodel": "large"}
 
