@@ -140,7 +140,7 @@ class Endpoint:
             raise _Again(f"no answer within {CALL_SECONDS:g} s") from None
         except aiohttp.ClientConnectorCertificateError as error:
             why = getattr(error.certificate_error, "verify_message", "invalid")
-            cause = f"its certificate is not trusted ({why}); SSL_CERT_FILE can name a file with your own authority"
+            cause = f"its certificate is not trusted ({why}); for a private CA, set SSL_CERT_FILE to its PEM file"
             raise RemoteFailed(self.place, calls[0][0], cause) from None
         except aiohttp.ClientError as error:
             raise _Again(f"no connection ({type(error).__name__})") from None  # the error's text can contain the URL

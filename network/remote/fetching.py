@@ -73,7 +73,7 @@ class Fetching:
         return _stored(self._facts, keys)
 
     def _from_cache(self, keys: Sequence[bytes]) -> Facts:
-        """Copy those of the facts that the cache has, and return them."""
+        """Copy the cached facts for these keys to this network's database, and return them."""
         if self._cache is None or not keys:
             return {}
         with taking_turns(self._cache) as cache:
@@ -187,7 +187,7 @@ class Fetching:
 
 
 def _stored(database: SharedDatabase, keys: Sequence[bytes]) -> Facts:
-    """Those of the facts that the database has; for an account also its code."""
+    """The stored facts for these keys; for an account also its code."""
     facts: Facts = {}
     for key in map(stored_as, keys):
         value = database.get(key)

@@ -44,7 +44,7 @@ def inspect_tree(tree: BlockTree, pool: StatementPool, clock: SlotClock, wall_ms
     votes = pool.votes(epoch)
     first = epoch * rules.slots_per_epoch
     voting_slots = {index: at for at in range(first, first + rules.slots_per_epoch) for index in duties.committee(at)}
-    # a validator whose slot has not ended yet is judged by the epoch before
+    # until a validator's slot in this epoch has ended, its vote of the previous epoch counts
     due = [
         addresses[index]
         for index, at in sorted(voting_slots.items())
