@@ -10,6 +10,7 @@ from aiohttp import WSCloseCode, WSMsgType, web
 
 from evmesh.node.primitives.json_rpc import INVALID_REQUEST
 from evmesh.node.rpc.api import Api
+from evmesh.node.rpc.backend import RpcLimits
 from evmesh.node.rpc.dispatch import YIELD_EVERY, Dispatcher, error_answer
 from evmesh.node.rpc.errors import RpcError
 from evmesh.node.rpc.eth_blocks import syncing
@@ -20,6 +21,21 @@ CALLS_AT_ONCE: Final = 16
 """Concurrent calls of one connection. Further requests are not read until one of these ends."""
 HEARTBEAT_SECONDS: Final = 30.0
 CONNECTIONS_MAX: Final = 512
+
+
+def _too_large(message: bytes, limits: RpcLimits) -> str:
+    """Why a message must not be parsed; empty if it may be.
+
+    Parsing needs time and memory for each JSON value: 32 MiB of ``[],`` would take more than a gigabyte. So a message
+    may be longer than an HTTP body, but may not have more values than such a body can hold, at two bytes each.
+    """
+    if len(message) > limits.message_bytes_max:  # the socket reads up to twice that, so that the client gets this error
+        return f"message is larger than {limits.message_bytes_max} bytes"
+    values_max = limits.request_bytes_max // 2
+    # one of these signs stands before each value and key; those in strings count, too
+    if len(message) > limits.request_bytes_max and sum(map(message.count, b"[{,:")) > values_max:
+        return f"message has more than {values_max} JSON values; send it in parts"
+    return ""
 
 
 class WebSocketConnections:
@@ -59,7 +75,7 @@ class WebSocketConnections:
     async def _read(
         self, socket: web.WebSocketResponse, dispatcher: Dispatcher, session: Session, scope: TaskScope
     ) -> None:
-        bytes_max = self._api.backend.limits.message_bytes_max
+        limits = self._api.backend.limits
         free_calls = asyncio.Semaphore(CALLS_AT_ONCE)
 
         async def answer(response: Coroutine[Any, Any, bytes]) -> None:
@@ -78,8 +94,8 @@ class WebSocketConnections:
             if message.type not in (WSMsgType.TEXT, WSMsgType.BINARY):
                 break
             body = message.data.encode("utf-8", "surrogatepass") if message.type is WSMsgType.TEXT else message.data
-            if len(body) > bytes_max:  # the socket reads up to twice that, so that the client gets this error
-                session.outbox.put(error_answer(RpcError(INVALID_REQUEST, f"message is larger than {bytes_max} bytes")))
+            if problem := _too_large(body, limits):
+                session.outbox.put(error_answer(RpcError(INVALID_REQUEST, problem)))
                 continue
             response = dispatcher.begin(body, session.methods)
             if isinstance(response, bytes):

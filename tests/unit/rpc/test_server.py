@@ -173,6 +173,33 @@ async def test_a_large_message_is_answered_with_an_error(rpc: Any) -> None:
         devnet.backend.runtime.workers.close()
 
 
+@pytest.mark.parametrize(
+    "item",
+    [b"0,", b"{},", b"[[[[[[[[]]]]]]]],", b'{"a":{"a":{"a":{"a":0}}}},'],
+    ids=["numbers", "objects", "nested lists", "nested objects"],
+)
+async def test_a_message_has_no_more_values_than_an_http_body_can_hold(served: Any, item: bytes) -> None:
+    service, session, devnet = served
+    limits = devnet.backend.limits
+
+    def request(params: bytes) -> bytes:
+        return b'{"jsonrpc":"2.0","id":1,"method":"web3_sha3","params":[%b]}' % params
+
+    async with session.ws_connect(service.url) as socket:
+        await socket.send_bytes(request(item * (2 * limits.request_bytes_max // len(item)) + b"0"))
+        assert "more than 50000 JSON values" in (await socket.receive_json())["error"]["message"]
+        await socket.send_bytes(request(b'"0x"').ljust(limits.message_bytes_max))
+        assert (await socket.receive_json())["result"].startswith("0xc5d24601")
+
+
+async def test_what_fits_into_an_http_body_is_never_refused_for_its_values(served: Any) -> None:
+    service, session, devnet = served
+    call = orjson.dumps(orjson.loads(CALL) | {"comment": "," * (devnet.backend.limits.request_bytes_max - 100)})
+    async with session.ws_connect(service.url) as socket:
+        await socket.send_bytes(call)
+        assert (await socket.receive_json())["result"] == hex(7331)
+
+
 async def test_health_metrics_and_other_paths(served: Any) -> None:
     service, session, devnet = served
     async with session.get(service.url + "/health") as answer:
