@@ -17,16 +17,22 @@ from evmesh.node.rpc.parameters import BlockNumber
 from evmesh.node.txpool.rejection import PoolRejected
 from evmesh.node.types import transactions
 from evmesh.node.types.blobs import InvalidSidecar, Sidecar, decode_wrapped
-from evmesh.node.types.invalid import InvalidTransaction, TransactionReason
+from evmesh.node.types.invalid import InvalidTransaction, TransactionReason, oversized
 from evmesh.node.types.transactions import BLOB, Transaction
 
+TRANSACTION_BYTES_MAX: Final = 5 * 512 * 1024
+"""For transactions that do not go to the pool: as much as an HTTP body holds as hex."""
 
-def decode_transaction(raw: bytes) -> tuple[Transaction, Sidecar | None]:
-    """Decode a signed transaction; one of type 3 comes with its blobs (EIP-4844). Raises RpcError."""
+
+def decode_transaction(raw: bytes, bytes_max: int = TRANSACTION_BYTES_MAX) -> tuple[Transaction, Sidecar | None]:
+    """Decode a signed transaction; one of type 3 comes with its blobs (EIP-4844). Raises RpcError.
+
+    ``bytes_max``: of the transaction without its blobs. A larger one is not decoded.
+    """
     try:
-        if raw[:1] != bytes((BLOB,)):
-            return transactions.decode(raw), None
-        inner, sidecar = decode_wrapped(raw)
+        inner, sidecar = decode_wrapped(raw) if raw[:1] == bytes((BLOB,)) else (raw, None)
+        if len(inner) > bytes_max:
+            raise refused(oversized(len(inner), bytes_max))
         return transactions.decode(inner), sidecar
     except InvalidSidecar as error:
         raise refused(str(error)) from error
@@ -59,7 +65,7 @@ async def _add_after_block(api: Api, raw: bytes) -> str:
 
 
 def _add_now(api: Api, raw: bytes) -> str:
-    tx, _ = decode_transaction(raw)
+    tx, _ = decode_transaction(raw, api.backend.pool.transaction_bytes_max)
     transaction_hash = _add(api, tx, None)
     show_when_included(api, tx)
     return transaction_hash
@@ -69,7 +75,7 @@ async def send_encoded(api: Api, raw: bytes) -> str:
     """The same, with a check of the blobs. Waits for the block, if one comes at once."""
     if api.backend.chain.work.holds_back(1):
         await api.backend.chain.work.wait()
-    tx, sidecar = decode_transaction(raw)
+    tx, sidecar = decode_transaction(raw, api.backend.pool.transaction_bytes_max)
     unchecked = sidecar if tx.hash not in api.backend.pool else None
     if unchecked is not None and not await api.backend.runtime.workers.run(unchecked.holds):
         raise refused("invalid blob: its proofs do not hold")

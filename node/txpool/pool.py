@@ -25,7 +25,7 @@ from evmesh.node.txpool.ordering import best_first
 from evmesh.node.txpool.rejection import PoolCode, PoolRejected, rejected_by_rules
 from evmesh.node.txpool.replacement import EvictionKey, EvictionOrder, eviction_key, may_replace
 from evmesh.node.types.blobs import Sidecar
-from evmesh.node.types.invalid import InvalidTransaction
+from evmesh.node.types.invalid import InvalidTransaction, oversized
 from evmesh.node.types.transactions import BLOB, Transaction
 
 
@@ -187,6 +187,11 @@ class TxPool:
 
     # --- adding a transaction ---
 
+    @property
+    def transaction_bytes_max(self) -> int:
+        """The size of the largest transaction that ``add`` takes, without its blobs."""
+        return self._config.transaction_bytes_max
+
     def add(self, tx: Transaction, local: bool, sidecar: Sidecar | None = None) -> None:
         """Validate and add ``tx``. Raises PoolRejected and leaves the pool unchanged if it is refused.
 
@@ -247,10 +252,7 @@ class TxPool:
             raise PoolRejected(PoolCode.NO_HEAD, "transaction pool has no head yet")
         size = len(tx.encode())
         if size > config.transaction_bytes_max:
-            raise PoolRejected(
-                PoolCode.OVERSIZED,
-                f"oversized data: transaction size {size}, limit {config.transaction_bytes_max}",
-            )
+            raise PoolRejected(PoolCode.OVERSIZED, oversized(size, config.transaction_bytes_max))
         try:
             sender = check_static(tx, spec, self._chain_id, self._next.gas_limit).sender
         except InvalidTransaction as refusal:

@@ -6,19 +6,23 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 from evmesh.node.crypto.blob_proofs import BLOB_BYTES, CELLS_PER_BLOB, sidecar_holds
 from evmesh.node.crypto.kzg import versioned_hash
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.frozen import frozen
+from evmesh.node.types.invalid import oversized
 from evmesh.node.types.transactions import BLOB
 
 PROOF_BYTES: Final = 48
+TRANSACTION_FIELDS: Final = 14
 BLOB_HASHES_FIELD: Final = 10
 """The position of blobVersionedHashes in the transaction."""
 BLOBS_MAX: Final = 32
 """For one transaction, more than any fork allows. Longer lists are not decoded."""
+PROOFS_MAX: Final = BLOBS_MAX * CELLS_PER_BLOB
 WRAPPED_BYTES_MAX: Final = BLOBS_MAX * (BLOB_BYTES + (CELLS_PER_BLOB + 2) * (PROOF_BYTES + 2)) + 128 * 1024
 
 
@@ -40,6 +44,19 @@ class Sidecar:
         """The size in bytes."""
         return len(self.blobs) * BLOB_BYTES + (len(self.commitments) + len(self.proofs)) * PROOF_BYTES
 
+    def check_hashes(self, hashes: Sequence[bytes]) -> None:
+        """Check that each versioned hash has its blob, commitment and proofs. Raises InvalidSidecar."""
+        if self.version > 1:
+            raise InvalidSidecar(f"unexpected sidecar version, want: 0 or 1, got: {self.version}")
+        proofs_per_blob = CELLS_PER_BLOB if self.version else 1
+        _check_counts(len(hashes), len(self.blobs), len(self.commitments), len(self.proofs), proofs_per_blob)
+        for index, (commitment, expected) in enumerate(zip(self.commitments, hashes, strict=True)):
+            if versioned_hash(commitment) != expected:
+                raise InvalidSidecar(
+                    f"blob {index}: computed hash 0x{versioned_hash(commitment).hex()} mismatches "
+                    f"transaction one 0x{expected.hex()}"
+                )
+
     def holds(self) -> bool:
         """Check all blobs against their commitments. Takes tens of milliseconds for each blob."""
         return sidecar_holds(self.version, self.blobs, self.commitments, self.proofs)
@@ -55,43 +72,40 @@ def encode_wrapped(transaction: bytes, sidecar: Sidecar) -> bytes:
 def decode_wrapped(raw: bytes) -> tuple[bytes, Sidecar]:
     """Decode the network encoding: (encoded transaction, sidecar). Raises InvalidSidecar.
 
-    Checks the numbers of items and the versioned hashes, but not the proofs.
+    Checks the numbers of items and the versioned hashes, but not the proofs or the other fields of the transaction.
     """
     if len(raw) > WRAPPED_BYTES_MAX:
-        raise InvalidSidecar(f"oversized data: transaction size {len(raw)}, limit {WRAPPED_BYTES_MAX}")
+        raise InvalidSidecar(oversized(len(raw), WRAPPED_BYTES_MAX))
     try:
-        fields = rlp.as_list(rlp.decode(raw[1:]), "blob transaction")
-        if not fields or isinstance(fields[0], bytes):
+        fields = rlp.split_list(raw[1:], TRANSACTION_FIELDS)
+        if not fields or fields[0] < rlp.EMPTY_LIST:
             raise InvalidSidecar("missing sidecar in blob transaction")
-        if len(fields) == 4:
-            version, parts = 0, fields[1:]
-        elif len(fields) == 5:
-            version, parts = rlp.as_int(fields[1], "sidecar version", 8), fields[2:]
-        else:
+        if len(fields) not in (4, 5):
             raise rlp.RLPError(f"blob transaction: {len(fields)} items fit no network form")
-        blobs, commitments, proofs = (
-            tuple(rlp.as_bytes(item, name, size) for item in rlp.as_list(part, name))
-            for part, name, size in zip(
-                parts, ("blob", "commitment", "proof"), (BLOB_BYTES, PROOF_BYTES, PROOF_BYTES), strict=True
-            )
+        version = rlp.as_int(rlp.decode_string(fields[1]), "sidecar version", 8) if len(fields) == 5 else 0
+        sidecar = Sidecar(
+            version,
+            _strings(fields[-3], "blob", BLOB_BYTES),
+            _strings(fields[-2], "commitment", PROOF_BYTES),
+            _strings(fields[-1], "proof", PROOF_BYTES),
         )
-        transaction = rlp.as_list(fields[0], "transaction", 14)
-        hashes = [
-            rlp.as_bytes(item, "blobVersionedHash")
-            for item in rlp.as_list(transaction[BLOB_HASHES_FIELD], "blobVersionedHashes")
-        ]
+        transaction = rlp.split_list(fields[0], TRANSACTION_FIELDS)
+        if len(transaction) != TRANSACTION_FIELDS:
+            raise rlp.RLPError(f"transaction: expected {TRANSACTION_FIELDS} items, found {len(transaction)}")
+        hashes = _strings(transaction[BLOB_HASHES_FIELD], "blobVersionedHash")
     except rlp.RLPError as error:
         raise InvalidSidecar(f"rlp: {error}") from error
-    if version > 1:
-        raise InvalidSidecar(f"unexpected sidecar version, want: 0 or 1, got: {version}")
-    _check_counts(len(hashes), len(blobs), len(commitments), len(proofs), CELLS_PER_BLOB if version else 1)
-    for index, (commitment, expected) in enumerate(zip(commitments, hashes, strict=True)):
-        if versioned_hash(commitment) != expected:
-            raise InvalidSidecar(
-                f"blob {index}: computed hash 0x{versioned_hash(commitment).hex()} mismatches "
-                f"transaction one 0x{expected.hex()}"
-            )
-    return bytes((BLOB,)) + rlp.encode(transaction), Sidecar(version, blobs, commitments, proofs)
+    sidecar.check_hashes(hashes)
+    return bytes((BLOB,)) + fields[0], sidecar
+
+
+def _strings(encoded: bytes, name: str, size: int | None = None) -> tuple[bytes, ...]:
+    """Decode a list of strings. ``rlp.decode`` would also build nested lists, which need 64 times their bytes."""
+    try:
+        strings = [rlp.decode_string(item) for item in rlp.split_list(encoded, PROOFS_MAX)]
+    except rlp.RLPError as error:
+        raise rlp.RLPError(f"{name}: {error}") from error
+    return tuple(rlp.as_bytes(string, name, size) for string in strings)
 
 
 def _check_counts(hashes: int, blobs: int, commitments: int, proofs: int, proofs_per_blob: int) -> None:

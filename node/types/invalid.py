@@ -131,3 +131,8 @@ def check_equal(reason: BlockReason, header: object, ours: object) -> None:
     """Compare a value in a header with the correct one. Raises InvalidBlock."""
     if header != ours:
         raise InvalidBlock(reason, header=header, ours=ours)
+
+
+def oversized(size: int, size_max: int) -> str:
+    """geth's message for a transaction with too many bytes."""
+    return f"oversized data: transaction size {size}, limit {size_max}"
