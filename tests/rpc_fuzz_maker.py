@@ -98,6 +98,16 @@ class Maker:
             self.block() if depth else "latest",
         )[kind]
 
+    def transaction(self) -> dict[str, Any]:
+        if self.chance.random() < 0.9:
+            return self.call()
+        point = "0xc0" + "00" * 47  # the commitment and the proof of a blob of zeros
+        return self.call() | {
+            "blobs": self.one(None, ["0x"], ["0x" + "00" * 131_072]),
+            "commitments": self.one(None, [point], [self.hexadecimal(48)]),
+            self.one("proofs", "cellProofs"): [point] * self.one(0, 1, 2, 128),
+        }
+
     def call(self) -> dict[str, Any]:
         made = {
             "from": self.address(),
@@ -213,6 +223,7 @@ class Maker:
             "storage_key": lambda: self.one("0x0", self.hexadecimal(32)),
             "storage_keys": lambda: [self.one("0x0", self.hexadecimal(32))],
             "call_request": self.call,
+            "transaction_request": self.transaction,
             "state_overrides": self.state_overrides,
             "block_overrides": self.block_overrides,
             "log_criteria": self.logs,

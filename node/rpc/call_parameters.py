@@ -1,4 +1,4 @@
-"""Parses the objects of eth_call, eth_sendTransaction, debug_traceCall and similar methods: calls and overrides."""
+"""Parses the objects of eth_call, debug_traceCall and similar methods: calls and overrides."""
 
 from __future__ import annotations
 

@@ -15,14 +15,14 @@ from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.primitives.scalars import ZERO_ADDRESS, Address, Hash32
 from evmesh.node.rpc import encoding
 from evmesh.node.rpc.api import Api
-from evmesh.node.rpc.call_parameters import CallArgument
 from evmesh.node.rpc.dev_shown import after_sending
 from evmesh.node.rpc.errors import RpcError, invalid_params, refused
 from evmesh.node.rpc.eth_fill import filled_transaction, gas_on_pending
+from evmesh.node.rpc.eth_transactions import check_proofs, send_checked
 from evmesh.node.rpc.methods import dev_method, method
 from evmesh.node.rpc.parameters import ParameterError
+from evmesh.node.rpc.transaction_request import TransactionArgument
 from evmesh.node.rpc.typed_data import InvalidTypedData, TypedData, read_typed_data
-from evmesh.node.txpool.rejection import PoolRejected
 
 
 def typed_data(value: object) -> TypedData:
@@ -47,49 +47,46 @@ def _key(api: Api, account: Address) -> bytes:
 
 
 @dev_method("eth_sendTransaction")
-async def send_transaction(api: Api, request: CallArgument) -> str:
+async def send_transaction(api: Api, request: TransactionArgument) -> str:
     """Fill in missing fields, sign the transaction and add it to the pool. Returns the hash.
 
     For an impersonated account the transaction stays unsigned. With blocks on demand a transaction that fails gets a
     block, too, and one without ``from`` is sent from the first account, as in anvil.
     """
-    if request.sender == ZERO_ADDRESS and api.dev.keys and not api.dev.may_impersonate(ZERO_ADDRESS):
-        request = replace(request, sender=next(iter(api.dev.keys)))
-    key = api.dev.keys.get(request.sender)
-    if key is None and not api.dev.may_impersonate(request.sender):
+    call = request.call
+    if call.sender == ZERO_ADDRESS and api.dev.keys and not api.dev.may_impersonate(ZERO_ADDRESS):
+        call = replace(call, sender=next(iter(api.dev.keys)))
+    key = api.dev.keys.get(call.sender)
+    if key is None and not api.dev.may_impersonate(call.sender):
         raise refused("unknown account")
     if key is None:
         return await send_unsigned_transaction(api, request)
+    await check_proofs(api, request.sidecar)
     try:
-        filled = await filled_transaction(api, request)
+        filled = await filled_transaction(api, call)
     except RpcError as error:
-        filled = await filled_transaction(api, replace(request, gas=_gas_to_fail_with(api, error)))
-    signed = filled.signed_by(key, request.sender)
-    try:
-        api.backend.pool.add(signed, local=True)
-    except PoolRejected as error:
-        raise refused(error.message) from error
-    await after_sending(api, signed)
-    return to_data(signed.hash)
+        filled = await filled_transaction(api, replace(call, gas=_gas_to_fail_with(api, error)))
+    return await send_checked(api, filled.signed_by(key, call.sender), request.sidecar)
 
 
 @dev_method("eth_sendUnsignedTransaction")
-async def send_unsigned_transaction(api: Api, request: CallArgument) -> str:
+async def send_unsigned_transaction(api: Api, request: TransactionArgument) -> str:
     """Send a transaction of any account without a signature. Returns the hash.
 
     With blocks on demand the account pays for its gas, as in anvil, unless it has too little for that.
     """
     api.dev.check()
-    if request.blob_versioned_hashes:
+    call = request.call
+    if call.blob_versioned_hashes:
         raise refused("an impersonated account cannot send blobs; sign the transaction and use eth_sendRawTransaction")
     try:
-        gas = await gas_on_pending(api, _without_fees(request)) if request.gas is None else request.gas
+        gas = await gas_on_pending(api, _without_fees(call)) if call.gas is None else call.gas
     except RpcError as error:
         gas = _gas_to_fail_with(api, error)
-    filled = await filled_transaction(api, replace(request, gas=gas))
-    account = api.backend.chain.view_at(api.backend.chain.head).account(request.sender)
+    filled = await filled_transaction(api, replace(call, gas=gas))
+    account = api.backend.chain.view_at(api.backend.chain.head).account(call.sender)
     pays = api.dev.pays_for_all and account is not None and account.balance >= maximum_cost(filled)
-    tx = api.dev.send_unsigned(request.sender, filled, pays)
+    tx = api.dev.send_unsigned(call.sender, filled, pays)
     await after_sending(api, tx)
     return to_data(tx.hash)
 
@@ -110,11 +107,11 @@ def _without_fees(request: CallRequest) -> CallRequest:
 
 
 @dev_method("eth_signTransaction")
-async def sign_transaction(api: Api, request: CallArgument) -> dict[str, Any]:
+async def sign_transaction(api: Api, request: TransactionArgument) -> dict[str, Any]:
     """Fill in missing fields and sign the transaction, without sending it."""
-    key = _key(api, request.sender)
-    signed = (await filled_transaction(api, request)).signed_by(key, request.sender)
-    return {"raw": to_data(signed.encode()), "tx": encoding.pending_transaction(signed)}
+    key = _key(api, request.call.sender)
+    signed = (await filled_transaction(api, request.call)).signed_by(key, request.call.sender)
+    return {"raw": to_data(request.encoded(signed)), "tx": encoding.pending_transaction(signed)}
 
 
 def _message_digest(message: bytes) -> Hash32:

@@ -8,12 +8,10 @@ from __future__ import annotations
 from typing import Annotated
 
 from evmesh.node.chain.pinned_facts import CannotFetch
-from evmesh.node.execution.calls import CallRequest
 from evmesh.node.execution.header import GAS_LIMIT_MAX, GAS_LIMIT_MIN
 from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.rpc.api import Api
-from evmesh.node.rpc.call_parameters import call_request
 from evmesh.node.rpc.dev_accounts import send_transaction
 from evmesh.node.rpc.dev_state import ANY_TIME, MomentArgument, mine
 from evmesh.node.rpc.errors import invalid_params, refused
@@ -21,17 +19,19 @@ from evmesh.node.rpc.eth_blocks import get_block
 from evmesh.node.rpc.eth_transactions import send_encoded
 from evmesh.node.rpc.methods import Json, cheat, dev_method
 from evmesh.node.rpc.parameters import Amount, AnyJson, ParameterError, amount, data, fields, items
+from evmesh.node.rpc.transaction_request import TransactionRequest, transaction_request
 from evmesh.node.types.decisions import Drop, Reset, Rollback, Start
 
 
-def new_transactions(value: object) -> tuple[tuple[CallRequest | bytes, int], ...]:
+def new_transactions(value: object) -> tuple[tuple[TransactionRequest | bytes, int], ...]:
     """[[call or raw transaction, index of its block], …]. Raises ParameterError."""
     found = []
     for item in items(value, "transactions", 1_024):
         pair = items(item, "transaction with its block", 2)
         if len(pair) != 2:
             raise ParameterError("a transaction comes with the index of its block: [transaction, 0]")
-        found.append((data(pair[0]) if isinstance(pair[0], str) else call_request(pair[0]), amount(pair[1])))
+        parser = data if isinstance(pair[0], str) else transaction_request
+        found.append((parser(pair[0]), amount(pair[1])))
     return tuple(found)
 
 
@@ -150,7 +150,7 @@ async def _remove_blocks(api: Api, depth: int) -> None:
 async def reorg(
     api: Api,
     depth: Amount,
-    transactions: Annotated[tuple[tuple[CallRequest | bytes, int], ...], new_transactions] = (),
+    transactions: Annotated[tuple[tuple[TransactionRequest | bytes, int], ...], new_transactions] = (),
 ) -> None:
     """Replace the latest blocks by the same number of new ones.
 

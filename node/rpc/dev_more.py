@@ -8,7 +8,6 @@ from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.rpc import encoding
 from evmesh.node.rpc.api import Api
-from evmesh.node.rpc.call_parameters import CallArgument
 from evmesh.node.rpc.dev_accounts import send_transaction
 from evmesh.node.rpc.errors import refused
 from evmesh.node.rpc.eth_blocks import get_block
@@ -16,6 +15,7 @@ from evmesh.node.rpc.eth_transactions import get_transaction_by_hash, receipt_wh
 from evmesh.node.rpc.methods import Json, dev_method
 from evmesh.node.rpc.otterscan import get_transaction_by_sender_and_nonce
 from evmesh.node.rpc.parameters import Amount, AnyJson, BlockId, BlockNumber
+from evmesh.node.rpc.transaction_request import TransactionArgument
 from evmesh.node.types.decisions import Drop
 
 
@@ -39,7 +39,7 @@ async def get_by_sender_and_nonce(api: Api, sender: Address, nonce: Amount) -> J
 
 
 @dev_method("eth_sendTransactionSync")
-async def send_transaction_sync(api: Api, request: CallArgument) -> Json:
+async def send_transaction_sync(api: Api, request: TransactionArgument) -> Json:
     """As eth_sendTransaction, but returns the receipt."""
     return await receipt_when_mined(api, await send_transaction(api, request))
 

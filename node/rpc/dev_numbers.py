@@ -34,6 +34,7 @@ from evmesh.node.rpc.parameters import (
     storage_key,
 )
 from evmesh.node.rpc.trace_parameters import CallTraceConfig, call_trace_config
+from evmesh.node.rpc.transaction_request import transaction_request
 
 _BLOCK_FIELDS: Final = (
     "number", "blockNumber", "difficulty", "time", "timestamp", "gasLimit", "baseFeePerGas", "baseFee", "blobBaseFee",
@@ -98,7 +99,11 @@ def any_call_request(value: object) -> CallRequest:
 
 def over(methods: Mapping[str, Method]) -> dict[str, Method]:
     """The same methods, which take numbers in all forms."""
-    parsers = {**_PARSERS, call_request: any_call_request}
+    parsers = {
+        **_PARSERS,
+        call_request: any_call_request,
+        transaction_request: lambda value: transaction_request(value, any_call_request),
+    }
 
     def tolerant(parameter: Parameter) -> Parameter:
         return replace(parameter, parser=parsers.get(parameter.parser, parameter.parser))

@@ -36,6 +36,7 @@ from evmesh.node.rpc.errors import EXECUTION_REVERTED, RpcError
 from evmesh.node.rpc.eth_calls import call_setup, check_chain
 from evmesh.node.rpc.methods import Method
 from evmesh.node.rpc.parameters import BlockId, Tag
+from evmesh.node.rpc.transaction_request import TransactionRequest
 from evmesh.node.rpc.work_lane import Deadline
 from evmesh.node.state.journal import JournaledState
 from evmesh.node.types.blocks import Block
@@ -155,14 +156,14 @@ def _shown(name: str, function: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _sent(name: str, function: Callable[..., Any]) -> Callable[..., Any]:
-    async def run(api: Api, request: CallRequest) -> Any:
+    async def run(api: Api, request: TransactionRequest) -> Any:
         try:
             return await function(api, request)
         except RpcError as error:
             if error.code != EXECUTION_REVERTED:
                 raise
             # it failed when its gas was estimated
-            return await _refused(api, name, error, _call(api, request, Tag.PENDING), False)
+            return await _refused(api, name, error, _call(api, request.call, Tag.PENDING), False)
 
     return run
 

@@ -8,11 +8,11 @@ from evmesh.node.execution.calls import CallRequest
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
 from evmesh.node.rpc import encoding
 from evmesh.node.rpc.api import Api
-from evmesh.node.rpc.call_parameters import CallArgument
 from evmesh.node.rpc.errors import refused
 from evmesh.node.rpc.eth_calls import brief_estimate, call_setup, check_chain, long_estimate
 from evmesh.node.rpc.methods import Json, method
 from evmesh.node.rpc.parameters import Tag
+from evmesh.node.rpc.transaction_request import TransactionArgument
 from evmesh.node.types.transactions import ACCESS_LIST, FEE_MARKET, LEGACY, Transaction
 
 
@@ -31,6 +31,8 @@ async def filled_transaction(api: Api, request: CallRequest) -> Transaction:
     check_chain(request, api.backend.chain.chain_id)
     if request.to is None and not request.data:
         raise refused("contract creation without any data provided")
+    if request.to is None and request.blob_versioned_hashes:
+        raise refused('missing "to" in blob transaction')
     if request.authorization_list and request.blob_versioned_hashes:
         raise refused("both authorizationList and blobVersionedHashes specified; send them in two transactions")
     fees, chain = api.fees, api.backend.chain
@@ -58,12 +60,12 @@ async def filled_transaction(api: Api, request: CallRequest) -> Transaction:
 
 
 @method("eth_fillTransaction")
-async def fill_transaction(api: Api, request: CallArgument) -> Json:
+async def fill_transaction(api: Api, request: TransactionArgument) -> Json:
     """Fill in the missing fields of a transaction. Returns it unsigned, as RLP in ``raw`` and as JSON in ``tx``."""
-    tx = (await filled_transaction(api, request)).sent_by(request.sender)
+    tx = (await filled_transaction(api, request.call)).sent_by(request.call.sender)
     next_fee = api.fees.next_base_fee(api.backend.chain.head)
     answer = encoding.pending_transaction(tx)
     for name in ("blockHash", "blockNumber", "blockTimestamp", "transactionIndex", "from"):
         del answer[name]
     answer["gasPrice"] = to_quantity(tx.effective_gas_price(next_fee))
-    return {"raw": to_data(tx.encode()), "tx": answer}
+    return {"raw": to_data(request.encoded(tx)), "tx": answer}

@@ -76,9 +76,19 @@ async def send_encoded(api: Api, raw: bytes) -> str:
     if api.backend.chain.work.holds_back(1):
         await api.backend.chain.work.wait()
     tx, sidecar = decode_transaction(raw, api.backend.pool.transaction_bytes_max)
-    unchecked = sidecar if tx.hash not in api.backend.pool else None
-    if unchecked is not None and not await api.backend.runtime.workers.run(unchecked.holds):
+    if tx.hash not in api.backend.pool:
+        await check_proofs(api, sidecar)
+    return await send_checked(api, tx, sidecar)
+
+
+async def check_proofs(api: Api, sidecar: Sidecar | None) -> None:
+    """Check the blobs, if there are any, in a worker thread. Raises RpcError."""
+    if sidecar is not None and not await api.backend.runtime.workers.run(sidecar.holds):
         raise refused("invalid blob: its proofs do not hold")
+
+
+async def send_checked(api: Api, tx: Transaction, sidecar: Sidecar | None) -> str:
+    """Add a transaction to the pool, after ``check_proofs``. Waits for the block, if one comes at once."""
     transaction_hash = _add(api, tx, sidecar)
     await after_sending(api, tx)
     return transaction_hash

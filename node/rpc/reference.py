@@ -49,6 +49,7 @@ _TYPE_NAMES: Final = {
     "storage_key": "slot",
     "storage_keys": "slots",
     "call_request": "call",
+    "transaction_request": "call",
     "state_overrides": "state overrides",
     "block_overrides": "block overrides",
     "log_criteria": "filter",
