@@ -124,11 +124,11 @@ def _signature(key: bytes, digest: Hash32) -> str:
 
 
 @dev_method("eth_signTypedData_v4", "eth_signTypedData", "eth_signTypedData_v3")
-def sign_typed_data(api: Api, account: Address, document: Annotated[TypedData, typed_data]) -> str:
+async def sign_typed_data(api: Api, account: Address, document: Annotated[TypedData, typed_data]) -> str:
     """Sign typed data (EIP-712). Returns r ‖ s ‖ v."""
     key = _key(api, account)
     try:
-        return _signature(key, document.digest())
+        return _signature(key, await api.lane.run(document.digest, api.lane.deadline().check))
     except InvalidTypedData as error:
         raise invalid_params(f"invalid argument 1: typed data: {error}") from None
 

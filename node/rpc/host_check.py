@@ -16,8 +16,8 @@ from ipaddress import ip_address
 from typing import Final
 
 PRIVATE_ENDINGS: Final = (".localhost", ".internal", ".local", ".test", ".svc", ".evmesh")
-"""Domains that do not exist in public DNS, so that an attacker cannot point a name there at this machine. Docker's
-``host.docker.internal`` and Kubernetes' ``evmesh-0.evmesh`` are such names."""
+"""Domains that do not exist in public DNS, so that only someone in the local network can point a name there at this
+machine. Docker's ``host.docker.internal`` and Kubernetes' ``evmesh-0.evmesh`` are such names."""
 
 
 def host_name(header: str) -> str:

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
 from evmesh.node.crypto.hashes import keccak256
@@ -44,11 +44,12 @@ class TypedData:
     domain: Mapping[str, Any]
     message: Mapping[str, Any]
 
-    def digest(self) -> Hash32:
-        """The hash to sign. Raises InvalidTypedData."""
-        parts = b"\x19\x01" + self._hash_struct("EIP712Domain", self.domain, "domain", 0)
+    def digest(self, check_time: Callable[[], None] = lambda: None) -> Hash32:
+        """The hash to sign. Raises InvalidTypedData. ``check_time`` is called for each value, and may raise."""
+        hasher = _Hasher(self, check_time)
+        parts = b"\x19\x01" + hasher.hash_struct("EIP712Domain", self.domain, "domain", 0)
         if self.primary_type != "EIP712Domain":
-            parts += self._hash_struct(self.primary_type, self.message, "message", 0)
+            parts += hasher.hash_struct(self.primary_type, self.message, "message", 0)
         return keccak256(parts)
 
     def encode_type(self, name: str) -> str:
@@ -66,20 +67,33 @@ class TypedData:
             for struct in (name, *others)
         )
 
-    def _hash_struct(self, name: str, value: object, where: str, depth: int) -> bytes:
+
+class _Hasher:
+    """Hashes the values of one document."""
+
+    def __init__(self, document: TypedData, check_time: Callable[[], None]) -> None:
+        self._document = document
+        self._check_time = check_time
+        self._type_hashes: dict[str, Hash32] = {}
+
+    def hash_struct(self, name: str, value: object, where: str, depth: int) -> bytes:
         if depth > DEPTH_MAX:
             raise InvalidTypedData(f"{where}: nested deeper than {DEPTH_MAX}")
         if not isinstance(value, Mapping):
             raise InvalidTypedData(f"{where}: expected an object of type {name}")
-        words = [self._word(kind, value.get(member), f"{where}.{member}", depth) for member, kind in self.types[name]]
-        return keccak256(keccak256(self.encode_type(name).encode()) + b"".join(words))
+        members = self._document.types[name]
+        words = [self._word(kind, value.get(member), f"{where}.{member[:80]}", depth) for member, kind in members]
+        if name not in self._type_hashes:
+            self._type_hashes[name] = keccak256(self._document.encode_type(name).encode())
+        return keccak256(self._type_hashes[name] + b"".join(words))
 
     def _word(self, kind: str, value: object, where: str, depth: int) -> bytes:
+        self._check_time()
         array = _ARRAY.fullmatch(kind)
         if array is not None:
             return self._hash_array(array[1], array[2], value, where, depth)
-        if kind in self.types:
-            return bytes(32) if value is None else self._hash_struct(kind, value, where, depth + 1)
+        if kind in self._document.types:
+            return bytes(32) if value is None else self.hash_struct(kind, value, where, depth + 1)
         if value is None:
             raise InvalidTypedData(f"{where}: missing")
         return _atom(kind, value, where)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from typing import Any
 
 import pytest
@@ -11,7 +12,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from evmesh.node.crypto.hashes import keccak256
-from evmesh.node.rpc.typed_data import DEPTH_MAX, InvalidTypedData, read_typed_data
+from evmesh.node.rpc import typed_data
+from evmesh.node.rpc.typed_data import DEPTH_MAX, InvalidTypedData, TypedData, read_typed_data
 
 MAIL: dict[str, Any] = {
     "types": {
@@ -149,3 +151,32 @@ async def test_the_node_signs_for_its_accounts(rpc: Any) -> None:
     assert (await devnet.error("eth_signTypedData_v4", sender, "{"))["code"] == -32602
     devnet.api.close()
     devnet.backend.runtime.workers.close()
+
+
+def many_persons(count: int) -> dict[str, Any]:
+    return changed("message/to", [{"name": "a", "wallets": []}] * count)
+
+
+def test_each_type_is_encoded_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    encoded, encode_type = [], TypedData.encode_type
+    monkeypatch.setattr(TypedData, "encode_type", lambda self, name: encoded.append(name) or encode_type(self, name))
+    assert read_typed_data(many_persons(50)).digest() == reference(many_persons(50))
+    assert sorted(encoded) == ["EIP712Domain", "Mail", "Person"]
+
+
+async def test_a_long_document_is_hashed_in_a_worker_and_ends_in_time(rpc: Any, monkeypatch: Any) -> None:
+    devnet = rpc.make_devnet(dev_keys={rpc.SENDER: rpc.KEY}, evmesh={"engine": "instant", "dev": True})
+    threads = []
+
+    def slow_hash(data: bytes) -> bytes:
+        threads.append(threading.current_thread())
+        devnet.clock.offset_ms += 1_000
+        return keccak256(data)
+
+    monkeypatch.setattr(typed_data, "keccak256", slow_hash)
+    error = await devnet.error("eth_signTypedData_v4", "0x" + rpc.SENDER.hex(), many_persons(1_000))
+    devnet.api.close()
+    devnet.backend.runtime.workers.close()
+    assert "timeout" in error["message"]
+    assert 0 < len(threads) < 20
+    assert threading.main_thread() not in threads
