@@ -134,7 +134,7 @@ class WebServer:
         if not self._policy.may_post(origin, request.headers.get("Host")):
             return web.Response(status=403, text="this origin may not use this node\n")
         if request.path in WEBSOCKET_PATHS and _wants_websocket(request):
-            return await self._websocket.handle(request, self._dispatcher_for(request))
+            return await self._websocket.handle(request, self._dispatcher_for(request), self._is_trusted(request))
         response = await handler(request)
         if allowed is not None and not response.prepared:
             response.headers["Access-Control-Allow-Origin"] = allowed
@@ -143,8 +143,10 @@ class WebServer:
         return response
 
     def _dispatcher_for(self, request: web.BaseRequest) -> Dispatcher:
-        trusted = self._policy.may_develop(request.headers.get("Origin"), request.headers.get("Host"))
-        return self._dispatcher if trusted else self._restricted
+        return self._dispatcher if self._is_trusted(request) else self._restricted
+
+    def _is_trusted(self, request: web.BaseRequest) -> bool:
+        return self._policy.may_develop(request.headers.get("Origin"), request.headers.get("Host"))
 
     @staticmethod
     def _preflight(allowed: str | None) -> web.Response:

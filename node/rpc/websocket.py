@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Coroutine
+from dataclasses import replace
 from typing import Any, Final
 
 from aiohttp import WSCloseCode, WSMsgType, web
@@ -46,11 +47,13 @@ class WebSocketConnections:
         self._broadcast = Broadcast(api.backend.chain, api.backend.pool, lambda: syncing(api))
         self._open: dict[web.WebSocketResponse, None] = {}
 
-    async def handle(self, request: web.BaseRequest, dispatcher: Dispatcher) -> web.StreamResponse:
-        """Serve a connection until it is closed."""
+    async def handle(self, request: web.BaseRequest, dispatcher: Dispatcher, trusted: bool) -> web.StreamResponse:
+        """Serve a connection until it is closed. Only a ``trusted`` client may send more than in an HTTP body."""
         if len(self._open) >= CONNECTIONS_MAX:
             return web.Response(status=503, text="too many connections\n")
         limits = self._api.backend.limits
+        if not trusted:
+            limits = replace(limits, message_bytes_max=limits.request_bytes_max)
         socket = web.WebSocketResponse(
             heartbeat=HEARTBEAT_SECONDS, max_msg_size=2 * limits.message_bytes_max, compress=False
         )
@@ -64,7 +67,7 @@ class WebSocketConnections:
             async with TaskScope("rpc/websocket") as scope:
                 scope.spawn(self._write(socket, session), "write")
                 scope.spawn(self._close_if_slow(socket, session), "cut off")
-                await self._read(socket, dispatcher, session, scope)
+                await self._read(socket, dispatcher, session, scope, limits)
         except ConnectionError:
             pass  # the client disconnected in the middle of a message
         finally:
@@ -72,10 +75,10 @@ class WebSocketConnections:
             self._open.pop(socket, None)
         return socket
 
+    @staticmethod
     async def _read(
-        self, socket: web.WebSocketResponse, dispatcher: Dispatcher, session: Session, scope: TaskScope
+        socket: web.WebSocketResponse, dispatcher: Dispatcher, session: Session, scope: TaskScope, limits: RpcLimits
     ) -> None:
-        limits = self._api.backend.limits
         free_calls = asyncio.Semaphore(CALLS_AT_ONCE)
 
         async def answer(response: Coroutine[Any, Any, bytes]) -> None:

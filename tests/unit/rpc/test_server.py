@@ -200,6 +200,23 @@ async def test_what_fits_into_an_http_body_is_never_refused_for_its_values(serve
         assert (await socket.receive_json())["result"] == hex(7331)
 
 
+@pytest.mark.parametrize(
+    ("origin", "words"),
+    [("https://other.example", "larger than 100000 bytes"), ("http://localhost:3000", '"result"')],
+)
+async def test_other_websites_send_no_longer_messages_than_http_bodies(rpc: Any, origin: str, words: str) -> None:
+    devnet = rpc.make_devnet(replace(RpcLimits(), request_bytes_max=100_000))
+    service = RpcService(devnet.backend, ServerConfig(port=0), Metrics())
+    await service.start()
+    try:
+        async with aiohttp.ClientSession() as session, session.ws_connect(service.url, origin=origin) as socket:
+            await socket.send_bytes(CALL.ljust(100_001))
+            assert words in (await socket.receive()).data
+    finally:
+        await service.stop()
+        devnet.backend.runtime.workers.close()
+
+
 async def test_health_metrics_and_other_paths(served: Any) -> None:
     service, session, devnet = served
     async with session.get(service.url + "/health") as answer:
