@@ -17,11 +17,11 @@ from evmesh.node.rpc.parameters import BlockNumber
 from evmesh.node.txpool.rejection import PoolRejected
 from evmesh.node.types import transactions
 from evmesh.node.types.blobs import InvalidSidecar, Sidecar, decode_wrapped
-from evmesh.node.types.invalid import InvalidTransaction, TransactionReason, oversized
+from evmesh.node.types.invalid import InvalidTransaction, TransactionReason, oversized_message
 from evmesh.node.types.transactions import BLOB, Transaction
 
 TRANSACTION_BYTES_MAX: Final = 5 * 512 * 1024
-"""For transactions that do not go to the pool: as much as an HTTP body holds as hex."""
+"""The limit for transactions that do not go to the pool. As hex, one of this size fills an HTTP body."""
 
 
 def decode_transaction(raw: bytes, bytes_max: int = TRANSACTION_BYTES_MAX) -> tuple[Transaction, Sidecar | None]:
@@ -32,7 +32,7 @@ def decode_transaction(raw: bytes, bytes_max: int = TRANSACTION_BYTES_MAX) -> tu
     try:
         inner, sidecar = decode_wrapped(raw) if raw[:1] == bytes((BLOB,)) else (raw, None)
         if len(inner) > bytes_max:
-            raise refused(oversized(len(inner), bytes_max))
+            raise refused(oversized_message(len(inner), bytes_max))
         return transactions.decode(inner), sidecar
     except InvalidSidecar as error:
         raise refused(str(error)) from error

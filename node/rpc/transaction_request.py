@@ -19,13 +19,13 @@ from evmesh.node.types.transactions import Transaction
 
 @frozen
 class TransactionRequest:
-    """``sidecar``: the blobs of the call's versioned hashes, if they were given. Their proofs are not checked yet."""
+    """A transaction that a client asks for, with its blobs if it has sent any. Their proofs are not checked yet."""
 
     call: CallRequest
     sidecar: Sidecar | None = None
 
     def encoded(self, tx: Transaction) -> bytes:
-        """The transaction that was made from this request, as eth_sendRawTransaction takes it."""
+        """Encode ``tx`` together with this request's blobs, for eth_sendRawTransaction."""
         return tx.encode() if self.sidecar is None else encode_wrapped(tx.encode(), self.sidecar)
 
 
@@ -39,7 +39,7 @@ def transaction_request(value: object, read_call: Callable[[object], CallRequest
             raise ParameterError("blobs: send their commitments and proofs, too; this node cannot compute them")
         return TransactionRequest(call)
     blobs = _strings(given, "blobs", BLOBS_MAX, BLOB_BYTES)
-    # anvil has a name for the proofs of cells; in geth only their number shows the version
+    # anvil takes cell proofs (version 1) in "cellProofs", geth in "proofs"; their number shows the version
     proofs = _strings(given, "cellProofs" if given.get("cellProofs") else "proofs", PROOFS_MAX, PROOF_BYTES)
     sidecar = Sidecar(int(len(proofs) > len(commitments)), blobs, commitments, proofs)
     hashes = call.blob_versioned_hashes or tuple(map(versioned_hash, commitments))

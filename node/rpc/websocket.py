@@ -33,7 +33,7 @@ def _too_large(message: bytes, limits: RpcLimits) -> str:
     if len(message) > limits.message_bytes_max:  # the socket reads up to twice that, so that the client gets this error
         return f"message is larger than {limits.message_bytes_max} bytes"
     values_max = limits.request_bytes_max // 2
-    # one of these signs stands before each value and key; those in strings count, too
+    # an upper bound: each value and key follows one of these characters, but strings can contain them, too
     if len(message) > limits.request_bytes_max and sum(map(message.count, b"[{,:")) > values_max:
         return f"message has more than {values_max} JSON values; send it in parts"
     return ""
@@ -48,7 +48,7 @@ class WebSocketConnections:
         self._open: dict[web.WebSocketResponse, None] = {}
 
     async def handle(self, request: web.BaseRequest, dispatcher: Dispatcher, trusted: bool) -> web.StreamResponse:
-        """Serve a connection until it is closed. Only a ``trusted`` client may send more than in an HTTP body."""
+        """Serve a connection until it is closed. If not ``trusted``, a client has the size limit of HTTP bodies."""
         if len(self._open) >= CONNECTIONS_MAX:
             return web.Response(status=503, text="too many connections\n")
         limits = self._api.backend.limits

@@ -25,7 +25,7 @@ from evmesh.node.txpool.ordering import best_first
 from evmesh.node.txpool.rejection import PoolCode, PoolRejected, rejected_by_rules
 from evmesh.node.txpool.replacement import EvictionKey, EvictionOrder, eviction_key, may_replace
 from evmesh.node.types.blobs import Sidecar
-from evmesh.node.types.invalid import InvalidTransaction, oversized
+from evmesh.node.types.invalid import InvalidTransaction, oversized_message
 from evmesh.node.types.transactions import BLOB, Transaction
 
 
@@ -252,7 +252,7 @@ class TxPool:
             raise PoolRejected(PoolCode.NO_HEAD, "transaction pool has no head yet")
         size = len(tx.encode())
         if size > config.transaction_bytes_max:
-            raise PoolRejected(PoolCode.OVERSIZED, oversized(size, config.transaction_bytes_max))
+            raise PoolRejected(PoolCode.OVERSIZED, oversized_message(size, config.transaction_bytes_max))
         try:
             sender = check_static(tx, spec, self._chain_id, self._next.gas_limit).sender
         except InvalidTransaction as refusal:

@@ -13,7 +13,7 @@ from evmesh.node.crypto.blob_proofs import BLOB_BYTES, CELLS_PER_BLOB, sidecar_h
 from evmesh.node.crypto.kzg import versioned_hash
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.frozen import frozen
-from evmesh.node.types.invalid import oversized
+from evmesh.node.types.invalid import oversized_message
 from evmesh.node.types.transactions import BLOB
 
 PROOF_BYTES: Final = 48
@@ -75,10 +75,10 @@ def decode_wrapped(raw: bytes) -> tuple[bytes, Sidecar]:
     Checks the numbers of items and the versioned hashes, but not the proofs or the other fields of the transaction.
     """
     if len(raw) > WRAPPED_BYTES_MAX:
-        raise InvalidSidecar(oversized(len(raw), WRAPPED_BYTES_MAX))
+        raise InvalidSidecar(oversized_message(len(raw), WRAPPED_BYTES_MAX))
     try:
         fields = rlp.split_list(raw[1:], TRANSACTION_FIELDS)
-        if not fields or fields[0] < rlp.EMPTY_LIST:
+        if not fields or fields[0] < rlp.EMPTY_LIST:  # the first item is a string, so there is no wrapper
             raise InvalidSidecar("missing sidecar in blob transaction")
         if len(fields) not in (4, 5):
             raise rlp.RLPError(f"blob transaction: {len(fields)} items fit no network form")

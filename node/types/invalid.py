@@ -133,6 +133,6 @@ def check_equal(reason: BlockReason, header: object, ours: object) -> None:
         raise InvalidBlock(reason, header=header, ours=ours)
 
 
-def oversized(size: int, size_max: int) -> str:
+def oversized_message(size: int, size_max: int) -> str:
     """geth's message for a transaction with too many bytes."""
     return f"oversized data: transaction size {size}, limit {size_max}"
