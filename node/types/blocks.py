@@ -174,7 +174,7 @@ def header_from_item(item: rlp.Item) -> Header:
 
 def decode_header(data: bytes) -> Header:
     """Decode one header. Raises RLPError."""
-    header = header_from_item(rlp.decode(data))
+    header = header_from_item(rlp.decode(rlp.limited(data)))
     remember(header, "_raw", data)  # the same bytes that encode() makes, as RLP has one form
     return header
 
@@ -189,6 +189,8 @@ def bloom_of(encoded_header: bytes) -> int:
 
 
 _BLOCK_ITEMS_MAX: Final = 4
+TRANSACTIONS_MAX: Final = 2**18
+"""In a block that is decoded; so many transfers need 5,500 M gas. A transaction can have 10 bytes, and take 500."""
 
 
 @frozen
@@ -215,13 +217,13 @@ def _withdrawal_from_item(item: rlp.Item) -> Withdrawal:
     )
 
 
-def _withdrawals(encoded: bytes) -> tuple[Withdrawal, ...]:
-    return () if encoded == rlp.EMPTY_LIST else tuple(map(_withdrawal_from_item, rlp.decode_list(encoded)))
+def _items(encoded: bytes) -> list[rlp.Item]:
+    return [] if encoded == rlp.EMPTY_LIST else rlp.decode_list(rlp.limited(encoded))
 
 
 def _transactions(encoded: bytes) -> tuple[Transaction, ...]:
     # Split the list without decoding the transactions, because most of them are known already.
-    return tuple(map(transactions.from_block_item, rlp.split_list(encoded, len(encoded))))
+    return tuple(map(transactions.from_block_item, rlp.split_list(encoded, TRANSACTIONS_MAX)))
 
 
 @frozen
@@ -359,6 +361,6 @@ def block_from_parts(header: Header, body: list[bytes]) -> Block:
     return Block(
         header=header,
         transactions=_transactions(body[0]),
-        ommers=() if body[1] == rlp.EMPTY_LIST else tuple(map(header_from_item, rlp.decode_list(body[1]))),
-        withdrawals=_withdrawals(body[2]) if len(body) == 3 else None,
+        ommers=tuple(map(header_from_item, _items(body[1]))),
+        withdrawals=tuple(map(_withdrawal_from_item, _items(body[2]))) if len(body) == 3 else None,
     )

@@ -192,7 +192,8 @@ class Start:
 
 def decode_start(data: bytes) -> Start:
     """The inverse of ``Start.encode``. Raises RLPError."""
-    state_root, block_hash, number, timestamp, base_fee, nonces = rlp.as_list(rlp.decode(data), "start", 6)
+    fields = rlp.decode(rlp.limited(data))
+    state_root, block_hash, number, timestamp, base_fee, nonces = rlp.as_list(fields, "start", 6)
     pairs = [rlp.as_list(item, "account", 2) for item in rlp.as_list(nonces, "nonces")]
     return Start(
         Hash32(rlp.as_bytes(state_root, "state root", 32)),
@@ -291,7 +292,7 @@ def _order_item(ordered: Ordered) -> list[rlp.Encodable]:
 def decode_order(data: bytes) -> Ordered:
     """The inverse of ``Ordered.encode``. Raises MalformedDecision."""
     try:
-        return _ordered(rlp.decode(data))
+        return _ordered(rlp.decode(rlp.limited(data)))
     except (rlp.RLPError, MalformedOperations, InvalidBlock, InvalidTransaction) as error:
         raise MalformedDecision(f"order: {error}") from error
 
@@ -391,7 +392,7 @@ def read_content(transactions: Sequence[Transaction]) -> Content:
     if len(transactions) != 1 or transactions[0].type != UNSIGNED:
         raise MalformedDecision(f"a decision has one transaction with its content, not {len(transactions)}")
     try:
-        clock, orders, blocks = rlp.as_list(rlp.decode(transactions[0].data), "decision", 3)
+        clock, orders, blocks = rlp.as_list(rlp.decode(rlp.limited(transactions[0].data)), "decision", 3)
         ordered, made = rlp.as_list(orders, "orders"), rlp.as_list(blocks, "blocks")
         if len(ordered) > ORDERS_MAX or len(made) > BLOCKS_MAX:
             raise MalformedDecision(f"{len(ordered)} orders and {len(made)} blocks are too many")

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from typing import Final, TypeAlias
 
 from evmesh.node.primitives.frozen import frozen
-from evmesh.node.primitives.rlp import Item, RLPError, as_bytes, as_int, as_list, decode, encode
+from evmesh.node.primitives.rlp import Item, RLPError, as_bytes, as_int, as_list, decode, encode, limited
 from evmesh.node.primitives.scalars import Address
 
 OPERATIONS_MAX: Final = 256
@@ -80,7 +80,7 @@ def encode_operations(operations: Sequence[Operation]) -> bytes:
 def decode_operations(data: bytes) -> tuple[Operation, ...]:
     """The opposite of ``encode_operations``. Raises MalformedOperations."""
     try:
-        items = as_list(decode(data), "operations")
+        items = as_list(decode(limited(data)), "operations")
         if len(items) > OPERATIONS_MAX:
             raise MalformedOperations(f"operations: {len(items)}, more than {OPERATIONS_MAX}")
         return tuple(_operation(item, f"operations[{index}]") for index, item in enumerate(items))

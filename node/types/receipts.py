@@ -110,7 +110,8 @@ def decode_receipt(data: bytes) -> Receipt:
     if data[0] == 0:
         raise rlp.RLPError("receipt: type 0 has no type byte")
     kind, encoded = _type_and_list(data)
-    fields = rlp.as_list(rlp.decode(encoded), "receipt", 4)
+    items_max = len(encoded) // 6  # the shortest log has 24 bytes and 4 items
+    fields = rlp.as_list(rlp.decode(rlp.limited(encoded, items_max)), "receipt", 4)
     first = rlp.as_bytes(fields[0], "status")
     logs = tuple(_decode_log(item) for item in rlp.as_list(fields[3], "logs"))
     return Receipt(
@@ -143,7 +144,7 @@ def decode_receipts(data: bytes) -> tuple[Receipt, ...]:
 
 def split_receipts(data: bytes) -> list[bytes]:
     """The consensus encodings in the result of ``encode_receipts``. Raises RLPError."""
-    return [rlp.as_bytes(item, "receipt") for item in rlp.decode_list(data)]
+    return [rlp.as_bytes(item, "receipt") for item in rlp.decode_list(rlp.limited(data))]
 
 
 def decode_own_receipt(data: bytes) -> Receipt:

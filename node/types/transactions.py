@@ -286,11 +286,11 @@ def decode(raw: bytes, raw_hash: Hash32 | None = None) -> Transaction:
     first = raw[0]
     try:
         if first >= 0xC0:
-            tx = _decode_legacy(raw)
+            tx = _decode_legacy(rlp.limited(raw))
         elif first == UNSIGNED:
-            tx = _decode_unsigned(raw[1:])
+            tx = _decode_unsigned(rlp.limited(raw[1:]))
         elif first in _TYPED:
-            tx = _decode_typed(first, raw[1:])
+            tx = _decode_typed(first, rlp.limited(raw[1:]))
         else:
             raise InvalidTransaction(TransactionReason.TYPE_NOT_SUPPORTED, type=first)
     except rlp.RLPError as error:

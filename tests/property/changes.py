@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from evmesh.node.primitives import rlp
 
@@ -58,6 +58,26 @@ def changed_message(data: bytes, others: Sequence[bytes], chance: random.Random)
     if items is None or chance.random() < 0.2:
         return with_changed_bytes(data, others, chance)
     return rlp.encode(with_changed_item(items, others, chance))
+
+
+def with_each_item_replaced(data: bytes, other: bytes) -> Iterator[tuple[tuple[int, ...], bytes]]:
+    """All copies with the encoded item ``other`` in place of one item, each with the indexes that lead to it.
+
+    Also looks into strings that contain an RLP list, with or without a type byte before it.
+    """
+    kind = data[:1] if data[:1] < rlp.EMPTY_STRING else b""
+    if _as_list(data[len(kind) :]) is None:
+        return
+    yield (), kind + other
+    items = rlp.split_list(data[len(kind) :], len(data))
+    for at, item in enumerate(items):
+        if item >= rlp.EMPTY_LIST:
+            copies = list(with_each_item_replaced(item, other))
+        else:
+            inside = with_each_item_replaced(rlp.decode_string(item), other)
+            copies = [((), other), *((place, rlp.encode(copy)) for place, copy in inside)]
+        for place, copy in copies:
+            yield (at, *place), kind + rlp.encode_list([*items[:at], copy, *items[at + 1 :]])
 
 
 def _as_list(data: bytes) -> list[rlp.Item] | None:

@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import os
 import random
+import tracemalloc
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -26,7 +28,9 @@ from evmesh.node.p2p import wire
 from evmesh.node.p2p.identity import NodeId
 from evmesh.node.primitives import rlp
 from evmesh.node.protocols.serving import decode_answer, decode_request, encode_range
-from evmesh.node.types.blocks import Block, decode_block, decode_header
+from evmesh.node.protocols.state_serving import decode_rows, decode_strings
+from evmesh.node.types import decisions, transactions
+from evmesh.node.types.blocks import Block, Withdrawal, decode_block, decode_header
 from evmesh.node.types.invalid import InvalidBlock, InvalidTransaction
 from evmesh.node.types.operations import (
     MalformedOperations,
@@ -37,11 +41,10 @@ from evmesh.node.types.operations import (
     decode_operations,
     encode_operations,
 )
-from evmesh.node.types.receipts import Receipt, decode_receipts, encode_receipts
-from evmesh.node.types.transactions import decode as decode_transaction
+from evmesh.node.types.receipts import Log, Receipt, decode_receipts, encode_receipts
 from tests.bft_bench import Bench
 from tests.builders import transfer
-from tests.property.changes import with_changed_bytes
+from tests.property.changes import with_changed_bytes, with_each_item_replaced
 from tests.unit.consensus.pos.scenes import GENESIS, block_of, rules, signed
 from tests.unit.consensus.pos.test_statements import EVIDENCE, attestation
 
@@ -118,7 +121,32 @@ OPERATIONS = (SetStorage(GENESIS.header.coinbase, 7, 2**255), SetBalance(GENESIS
 MORE_OPERATIONS = (SetNonce(GENESIS.header.coinbase, 3), SetCode(GENESIS.header.coinbase, b"\x60\x00"))
 BLOCK = Block(GENESIS.header, (transfer(0, 0), transfer(1, 0)), (), ())
 ANSWER = rlp.encode([[BLOCK.encode(), _bft_seals()[0]], [BLOCK.encode(), _bft_seals()[1]]])
-RECEIPTS = encode_receipts((Receipt(2, 1, 21_000, bytes(256), ()), Receipt(0, 0, 42_000, bytes(256), ())))
+ADDRESS = GENESIS.header.coinbase
+FULL_BLOCK = replace(BLOCK, ommers=(GENESIS.header,), withdrawals=(Withdrawal(1, 2, ADDRESS, 3),))
+RECEIPTS = (
+    Receipt(2, 1, 21_000, bytes(256), ()),
+    Receipt(0, 0, 42_000, bytes(256), (Log(ADDRESS, (bytes(32),), b"data"),)),
+)
+LISTS = {
+    "access_list": ((ADDRESS, (1, 2)),),
+    "blob_versioned_hashes": (bytes(32),),
+    "authorization_list": (transactions.Authorization(1, ADDRESS, 2, 0, 3, 4),),
+}
+TRANSACTIONS = (
+    *(replace(transfer(0, 0), type=kind, **LISTS).encode() for kind in range(5)),
+    replace(transfer(0, 0), type=transactions.UNSIGNED, origin=ADDRESS, **LISTS).encode(),
+)
+ORDERS = tuple(
+    decisions.Ordered(bytes(decisions.ORDER_ID_BYTES), order)
+    for order in (
+        decisions.Write(OPERATIONS),
+        decisions.Change(((decisions.SETTINGS[0], 1),)),
+        decisions.Mine(1, 0, (transfer(0, 0),)),
+        decisions.Reset(decisions.Start(GENESIS.hash, GENESIS.hash, 1, 2, 3, ((ADDRESS, 4),))),
+        decisions.Keep((decisions.KeptBlock(BLOCK, RECEIPTS),)),
+    )
+)
+DECISION = decisions.Content(7, ORDERS[:2], (BLOCK,)).transaction(1, 1)
 
 DECODERS = [
     Decoder("bft message", bft.decode, (MalformedMessage,), _bft(), lambda message: message.encode()),
@@ -162,12 +190,21 @@ DECODERS = [
         "block",
         decode_block,
         (InvalidBlock, InvalidTransaction),
-        (BLOCK.encode(),),
+        (BLOCK.encode(), FULL_BLOCK.encode()),
         lambda block: replace(block, header=replace(block.header)).encode(),  # without the encodings that it keeps
     ),
     Decoder("header", decode_header, (rlp.RLPError,), (GENESIS.header.encode(),), lambda header: header.encode()),
-    Decoder("transaction", decode_transaction, (InvalidTransaction,), (transfer(0, 0).encode(),)),
-    Decoder("receipts", decode_receipts, (rlp.RLPError,), (RECEIPTS,)),
+    Decoder("transaction", transactions.decode, (InvalidTransaction,), TRANSACTIONS, lambda tx: replace(tx).encode()),
+    Decoder("receipts", decode_receipts, (rlp.RLPError,), (encode_receipts(RECEIPTS),)),
+    Decoder("rows", lambda data: decode_rows(data, 64, 2), (rlp.RLPError,), (ANSWER,)),
+    Decoder("state answer", lambda data: decode_strings(data, 64), (rlp.RLPError,), (rlp.encode([b"one", b"two"]),)),
+    Decoder("order", decisions.decode_order, (decisions.MalformedDecision,), tuple(each.encode() for each in ORDERS)),
+    Decoder(
+        "decision",
+        lambda data: decisions.read_content([replace(DECISION, data=data)]),
+        (decisions.MalformedDecision,),
+        (DECISION.data,),
+    ),
 ]
 
 
@@ -211,3 +248,20 @@ def test_deep_and_long_rubbish_is_refused(decoder):
     for data in rubbish:
         with pytest.raises(decoder.errors):
             decoder.decode(data)
+
+
+@pytest.mark.parametrize("decoder", DECODERS, ids=lambda decoder: decoder.name)
+def test_empty_lists_in_any_place_take_little_memory(decoder, monkeypatch):
+    monkeypatch.setattr(rlp, "ITEMS_MAX", 500)  # with the real limits each place would take a second
+    monkeypatch.setattr("evmesh.node.types.blocks.TRANSACTIONS_MAX", 500)
+    lists = rlp.encode_list([rlp.EMPTY_LIST * 200_000])
+    for sample in decoder.samples:
+        for place, data in with_each_item_replaced(sample, lists):
+            tracemalloc.start()
+            try:
+                with suppress(*decoder.errors):
+                    decoder.decode(data)
+                peak = tracemalloc.get_traced_memory()[1]
+            finally:
+                tracemalloc.stop()
+            assert peak < 12 * len(data), f"item {place}: decoded, each list takes 64 times its byte"

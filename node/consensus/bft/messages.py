@@ -320,7 +320,7 @@ def decode(data: bytes) -> Message:
 def _items(data: bytes) -> list[rlp.Item]:
     if len(data) > MESSAGE_BYTES_MAX:
         raise MalformedMessage(f"message of {len(data)} bytes exceeds {MESSAGE_BYTES_MAX}")
-    items = rlp.decode_list(data)
+    items = rlp.decode_list(rlp.limited(data))
     expect(bool(items), "empty message")
     return items
 

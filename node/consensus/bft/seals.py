@@ -55,7 +55,7 @@ def decode_certificate(seal: bytes) -> Certificate:
 
 def _parts(seal: bytes) -> tuple[Certificate, tuple[Evidence, ...]]:
     try:
-        items = rlp.decode_list(seal)
+        items = rlp.decode_list(rlp.limited(seal))
         if len(items) != 2:
             return certificate_from_item(items), ()
         return certificate_from_item(items[0]), evidence_from_items(items[1:])

@@ -323,7 +323,7 @@ def _claim(parts: list[bytes]) -> SignedHeader:
 def decode_body(data: bytes) -> Body:
     """Decode a consensus body. Raises MalformedMessage, also for any but the canonical encoding."""
     try:
-        slot, proposer, groups, slashings = rlp.as_list(rlp.decode(data), "body", 4)
+        slot, proposer, groups, slashings = rlp.as_list(rlp.decode(rlp.limited(data)), "body", 4)
         votes: list[Attestation] = []
         for group in rlp.as_list(groups, "attestations"):
             fields = rlp.as_list(group, "attestation group", 7)

@@ -29,7 +29,7 @@ def state_after(anchor: Header, blocks: Sequence[tuple[Block, bytes]], genesis_h
 def decode_seal(block: Block, seal: bytes) -> tuple[SignedBlock, ChainState]:
     """Decode a seal. Raises MalformedMessage."""
     try:
-        body, signature, state = rlp.as_list(rlp.decode(seal), "seal", 3)
+        body, signature, state = rlp.as_list(rlp.decode(rlp.limited(seal)), "seal", 3)
         signed = SignedBlock(
             block, decode_body(rlp.as_bytes(body, "body")), rlp.as_bytes(signature, "signature", SIGNATURE_BYTES)
         )

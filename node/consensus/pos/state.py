@@ -79,7 +79,7 @@ class ChainState:
 
 def decode_state(data: bytes) -> ChainState:
     """Decode a state. Raises RLPError."""
-    items = rlp.as_list(rlp.decode(data), "state", 12)
+    items = rlp.as_list(rlp.decode(rlp.limited(data)), "state", 12)
     marks = []
     for item in items[2:5]:
         epoch, root = rlp.as_list(item, "checkpoint", 2)

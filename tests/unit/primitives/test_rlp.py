@@ -143,3 +143,18 @@ def test_typed_readers_name_the_field() -> None:
     with pytest.raises(rlp.RLPError, match="expected a list"):
         rlp.decode_list(b"\x80")
     assert rlp.decode_list(b"\xc1\x80") == [b""]
+
+
+def count(item: rlp.Item) -> int:
+    return 1 if isinstance(item, bytes) else 1 + sum(map(count, item))
+
+
+@given(st.lists(items, max_size=5))
+def test_the_limit_counts_the_items_at_all_depths(item: rlp.Item) -> None:
+    encoded = rlp.encode(item)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(rlp, "ITEMS_MAX", count(item))
+        assert rlp.limited(encoded) == encoded
+        patch.setattr(rlp, "ITEMS_MAX", count(item) - 1)
+        with pytest.raises(rlp.RLPError, match=f"more than {count(item) - 1} items"):
+            rlp.limited(encoded)

@@ -214,6 +214,16 @@ def test_malformed_blocks(raw: bytes) -> None:
     assert "problem" in caught.value.facts
 
 
+def test_too_many_transactions_are_refused_before_one_is_decoded() -> None:
+    def block(transactions: int) -> bytes:
+        return rlp.encode_list([MAINNET_GENESIS.encode(), rlp.encode([[]] * transactions), rlp.EMPTY_LIST])
+
+    with pytest.raises(InvalidTransaction, match="expected 9 items"):
+        decode_block(block(262_144))
+    with pytest.raises(InvalidBlock, match="more than 262144 items"):
+        decode_block(block(262_145))
+
+
 def test_a_malformed_transaction_is_named_as_one() -> None:
     raw = rlp.encode_list([GOOD.encode(), rlp.encode([b"\x05\xc0"]), rlp.EMPTY_LIST, rlp.EMPTY_LIST])
     with pytest.raises(InvalidTransaction):

@@ -112,3 +112,9 @@ def test_any_bytes_are_decoded_or_refused(data: bytes) -> None:
     for decode in (decode_receipt, decode_receipts):
         with contextlib.suppress(rlp.RLPError):
             decode(data)
+
+
+def test_no_number_of_logs_is_too_high_for_the_decoder(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(rlp, "ITEMS_MAX", 500)
+    receipt = Receipt(2, 1, 21_000, bytes(256), (Log(Address(bytes(20)), (), b""),) * 5_000)
+    assert decode_receipt(receipt.encode()) == receipt
