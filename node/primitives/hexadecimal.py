@@ -9,6 +9,11 @@ class HexError(ValueError):
     """The text is not valid hexadecimal. The message says why, as in geth if geth has a message for it."""
 
 
+def are_hex_digits(text: str) -> bool:
+    """Whether the text has only hexadecimal digits. ``int`` would also take signs, spaces and underscores."""
+    return not text.strip("0123456789abcdefABCDEF")
+
+
 def to_data(data: bytes) -> str:
     """Bytes as hexadecimal with 0x."""
     return "0x" + data.hex()
@@ -55,6 +60,6 @@ def from_quantity(text: object, bits: int = 256) -> int:
         raise HexError("hex number with leading zero digits")
     if len(digits) > bits // 4:
         raise HexError(f"hex number > {bits} bits")
-    if not all(character in "0123456789abcdefABCDEF" for character in digits):
+    if not are_hex_digits(digits):
         raise HexError("invalid hex string")
     return int(digits, 16)

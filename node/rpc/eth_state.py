@@ -23,16 +23,16 @@ STORAGE_VALUES_MAX: Final = 1_024
 
 def storage_requests(value: object) -> dict[Address, list[StorageKey]]:
     """Parse {address: [slot, …]}. The limit holds for the slots of all accounts together."""
-    wanted = {
-        parse_address(text): [storage_key(key) for key in items(keys, "slots", STORAGE_VALUES_MAX)]
+    given = {
+        parse_address(text): items(keys, "slots", STORAGE_VALUES_MAX)
         for text, keys in fields(value, "requests").items()
     }
-    total = sum(len(keys) for keys in wanted.values())
+    total = sum(len(keys) for keys in given.values())
     if not total:
         raise ParameterError("empty request")
     if total > STORAGE_VALUES_MAX:
         raise ParameterError(f"too many slots (max {STORAGE_VALUES_MAX})")
-    return wanted
+    return {account: [storage_key(key) for key in keys] for account, keys in given.items()}
 
 
 @method("eth_getBalance")

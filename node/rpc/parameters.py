@@ -10,7 +10,7 @@ from enum import StrEnum
 from typing import Annotated, Any, Final, TypeAlias, TypeVar
 
 from evmesh.node.primitives.frozen import frozen
-from evmesh.node.primitives.hexadecimal import HexError, from_data, from_quantity
+from evmesh.node.primitives.hexadecimal import HexError, are_hex_digits, from_data, from_quantity
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.rpc.errors import invalid_params
 
@@ -222,7 +222,7 @@ def storage_key(value: object) -> StorageKey:
     if len(digits) > 64:
         shown = value if len(value) <= 100 else value[:100] + "…"
         raise ParameterError(f'storage key too long (want at most 32 bytes): "{shown}"')
-    if not all(character in "0123456789abcdefABCDEF" for character in digits):
+    if not are_hex_digits(digits):
         raise ParameterError("unable to decode storage key: invalid hex string")
     return StorageKey(int(digits or "0", 16), len(digits) == 64)
 

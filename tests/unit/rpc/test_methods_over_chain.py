@@ -140,6 +140,14 @@ async def test_state_reads_at_blocks(busy: Any, rpc: Any) -> None:
     assert [n(value) for value in values[emitter]] == [77, 0]
 
 
+async def test_slots_are_counted_before_they_are_parsed(devnet: Any) -> None:
+    first, second = "0x" + "01" * 20, "0x" + "02" * 20
+    values = await devnet.ask("eth_getStorageValues", {first: ["0x0"] * 1023, second: ["0x0"]}, "latest")
+    assert sum(map(len, values.values())) == 1024
+    error = await devnet.error("eth_getStorageValues", {first: ["no key"] * 1024, second: ["no key"]}, "latest")
+    assert error["message"].endswith("too many slots (max 1024)")
+
+
 async def test_proofs_verify_against_the_state_root(busy: Any, rpc: Any) -> None:
     from evmesh.node.state.account import decode_account
     from evmesh.node.trie.proofs import verify_proof
