@@ -13,7 +13,7 @@ from evmesh.node.primitives.hexadecimal import to_data, to_quantity
 from evmesh.node.rpc.api import Api
 from evmesh.node.rpc.backend import canonical
 from evmesh.node.rpc.block_lookup import INLINE_TRANSACTIONS_MAX
-from evmesh.node.rpc.debug import decoded_block
+from evmesh.node.rpc.debug import given_block
 from evmesh.node.rpc.errors import invalid_params, refused
 from evmesh.node.rpc.methods import Json, method
 from evmesh.node.rpc.net import client_version
@@ -135,8 +135,8 @@ async def check_decision(api: Api, encoded: bytes) -> Json:
     """Whether this node accepts a decision after its latest one: {valid, reason, facts}. Nothing is decided by this."""
     if api.backend.ledger is None:
         raise refused("this network makes blocks at its own pace, without decisions")
-    block = decoded_block(encoded)
-    if not has_its_body(block):
+    block = await given_block(api, encoded)
+    if not await api.trace_lane.run(has_its_body, block):
         raise refused("the decision's body does not belong to its header: send the raw field of evmesh_decision")
     status = await api.backend.ledger.new_payload(block)
     return {"valid": status.valid, "reason": status.reason, "facts": plain(status.facts)}

@@ -60,6 +60,8 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 STORAGE_RANGE_MAX: Final = 1_024
+INLINE_BLOCK_BYTES_MAX: Final = 32 * 1024
+"""A longer raw block is decoded in a worker: a megabyte of short transactions takes up to a second."""
 
 
 # --- traces -------------------------------------------------------------------------------------
@@ -102,6 +104,13 @@ def decoded_block(encoded: bytes) -> Block:
         return decode_block(encoded)
     except (InvalidBlock, InvalidTransaction, rlp.RLPError) as error:
         raise refused(f"could not decode block: {error}") from None
+
+
+async def given_block(api: Api, encoded: bytes) -> Block:
+    """As ``decoded_block``, but a long block does not hold up the event loop."""
+    if len(encoded) <= INLINE_BLOCK_BYTES_MAX:
+        return decoded_block(encoded)
+    return await api.trace_lane.run(decoded_block, encoded)
 
 
 def make_replay(
@@ -177,7 +186,7 @@ async def debug_trace_stored_block(
 @method("debug_traceBlock")
 async def debug_trace_block(api: Api, encoded: bytes, config: TraceConfigArgument = STRUCT_LOGS) -> list[Json]:
     """Trace all transactions of a block that is given as RLP. This node must have its parent."""
-    return await traces_of(api, decoded_block(encoded), config)
+    return await traces_of(api, await given_block(api, encoded), config)
 
 
 async def traces_of(api: Api, block: Block, config: TraceConfig) -> list[Json]:

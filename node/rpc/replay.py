@@ -19,7 +19,7 @@ from evmesh.node.primitives.scalars import ZERO_HASH, Hash32
 from evmesh.node.rpc import encoding
 from evmesh.node.rpc.api import Api
 from evmesh.node.rpc.block_lookup import require_state
-from evmesh.node.rpc.debug import create_tracer, decoded_block, make_replay, replayed, trace_deadline
+from evmesh.node.rpc.debug import create_tracer, given_block, make_replay, replayed, trace_deadline
 from evmesh.node.rpc.errors import invalid_params, refused
 from evmesh.node.rpc.eth_calls import TimedMachine
 from evmesh.node.rpc.methods import Json, method
@@ -59,7 +59,7 @@ async def replay_block(api: Api, encoded: bytes, operations: bytes | None = None
     ``operations``: the result of evmesh_blockOperations; by default this node's own for the block. The list ends at the
     first invalid transaction, with its error. ``state``: the root of the state to begin with, by default the parent's.
     """
-    block = decoded_block(encoded)
+    block = await given_block(api, encoded)
     deadline = trace_deadline(api)
     replay = make_replay(api, block, deadline, _decode_operations(operations), state)
     return await replayed(api, _replay, replay, api.backend.chain.nodes_of(replay.view.root))
@@ -101,7 +101,7 @@ async def compute_access_list(
 
     Null for blocks of earlier forks, and for a block that this node cannot execute to its end.
     """
-    block = decoded_block(encoded)
+    block = await given_block(api, encoded)
     replay = make_replay(api, block, trace_deadline(api), _decode_operations(operations), state)
     return await replayed(api, _computed_access_list, replay)
 
@@ -135,7 +135,7 @@ async def new_payload_call_of(api: Api, encoded: bytes, transactions: int | None
     Returns the method of the Engine API and its parameters that ask another execution client for its status. Neither
     block is stored.
     """
-    block = decoded_block(encoded)
+    block = await given_block(api, encoded)
     chain = api.backend.chain
     parent = chain.header_by_hash(block.header.parent_hash)
     if parent is None or block.header.timestamp <= parent.timestamp:
@@ -181,7 +181,7 @@ async def trace_in_block(
     state: Hash32 | None = None,
 ) -> Any:
     """Trace one transaction of a given block. The node first applies ``operations`` and the transactions before it."""
-    block = decoded_block(encoded)
+    block = await given_block(api, encoded)
     if index >= len(block.transactions):
         raise invalid_params(f"invalid argument 1: the block has {len(block.transactions)} transactions")
     deadline = trace_deadline(api, config)

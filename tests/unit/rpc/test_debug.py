@@ -10,6 +10,7 @@ import orjson
 import pytest
 
 from evmesh.node.primitives.scalars import ETHER, Address
+from evmesh.node.rpc import debug
 from evmesh.node.rpc.debug import debug_trace_transaction
 from evmesh.node.state import commit
 from evmesh.node.types.blocks import Block, decode_block
@@ -172,6 +173,28 @@ async def test_large_blocks_are_encoded_in_a_worker(
     monkeypatch.setattr(encoded, "encode", lambda it: on_loop.append(current_thread() is main_thread()) or real(it))
     for number in ("0x1", "0x2"):
         await devnet.ask(name, number)
+    assert on_loop == [True, False]
+
+
+@pytest.mark.parametrize(
+    ("name", "more"),
+    [
+        ("debug_traceBlock", ()),
+        ("evmesh_replayBlock", ()),
+        ("evmesh_computeAccessList", ()),
+        ("evmesh_newPayloadCall", ()),
+        ("evmesh_traceInBlock", ("0x0",)),
+    ],
+)
+async def test_large_raw_blocks_are_decoded_in_a_worker(devnet: Any, monkeypatch: Any, name: str, more: Any) -> None:
+    await mined(devnet, value=1)
+    await mined(devnet, data=bytes(100_000), gas_limit=8_000_000)
+    on_loop = []
+    monkeypatch.setattr(
+        debug, "decode_block", lambda raw: on_loop.append(current_thread() is main_thread()) or decode_block(raw)
+    )
+    for number in ("0x1", "0x2"):
+        await devnet.ask(name, await devnet.ask("debug_getRawBlock", number), *more)
     assert on_loop == [True, False]
 
 
