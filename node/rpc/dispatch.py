@@ -21,7 +21,7 @@ from evmesh.node.primitives.json_rpc import INTERNAL_ERROR, INVALID_REQUEST, MET
 from evmesh.node.rpc.backend import RpcLimits
 from evmesh.node.rpc.errors import RESPONSE_TOO_LARGE, TIMED_OUT, RpcError, refused
 from evmesh.node.rpc.methods import Method
-from evmesh.node.rpc.work_lane import Deadline
+from evmesh.node.rpc.work_lane import Deadline, WorkLane
 from evmesh.node.runtime.clock import Clock
 from evmesh.node.state.pinned import NotHere
 from evmesh.node.telemetry.logs import Log
@@ -110,6 +110,7 @@ class Dispatcher:
         self._observe = observe
         self._prepare = prepare
         self._fetch = fetch
+        self._parsing_lane: WorkLane | None = None
         self._requests = 0
         """Number of requests and batches so far. A batch reads it to see whether other clients sent requests."""
 
@@ -121,6 +122,12 @@ class Dispatcher:
 
         other = copy(self)
         other._methods = {**self._methods, **{name: replace(self._methods[name], function=refuse) for name in names}}
+        return other
+
+    def parsing_in(self, lane: WorkLane) -> Dispatcher:
+        """A copy of this dispatcher that parses arguments in a worker, for requests where that can take seconds."""
+        other = copy(self)
+        other._parsing_lane = lane
         return other
 
     async def call(self, body: bytes, session: Mapping[str, Method] | None = None) -> bytes:
@@ -229,6 +236,10 @@ class Dispatcher:
             shown = name if len(name) <= 80 else name[:80] + "…"
             problem = f"the method {shown} does not exist/is not available"  # geth's message, which ethers compares
             return self._answer(request_id, "unknown", started_ms, RpcError(METHOD_NOT_FOUND, problem))
+        if self._parsing_lane is not None:
+            arguments: list[Any] = []
+            parsed = self._parse_into(arguments, self._parsing_lane, method, request.get("params"))
+            return self._answer_async(request_id, method, arguments, parsed, None, started_ms, fetches)
         try:
             arguments = method.bind(request.get("params"))
             prepared = self._prepare(arguments)
@@ -260,14 +271,15 @@ class Dispatcher:
                 if prepared is not None:
                     await prepared
                     value = method.function(self._api, *arguments)
-                result: bytes | RpcError = self._encoded(await value if iscoroutine(value) else value)
+                result = self._encoded(await value if iscoroutine(value) else value)
             except NotHere as missing:
                 if not fetches:
                     raise
                 prepared = self._get(missing, arguments, started_ms)
                 continue
             except Exception as error:
-                result = self._to_rpc_error(method, error)
+                # not in a variable: the error refers to this frame, and the cycle would keep the arguments in memory
+                return self._answer(request_id, method.name, started_ms, self._to_rpc_error(method, error))
             return self._answer(request_id, method.name, started_ms, result)
 
     async def _get(self, missing: NotHere, arguments: list[Any], started_ms: int) -> None:
@@ -276,6 +288,13 @@ class Dispatcher:
         if self._clock.monotonic_ms() - started_ms > self._limits.request_time_ms:
             raise RpcError(TIMED_OUT, "request timed out while state of the pinned block was fetched; try again")
         await self._fetch(missing)
+        await self._prepared(arguments)
+
+    async def _parse_into(self, arguments: list[Any], lane: WorkLane, method: Method, params: object) -> None:
+        arguments += await lane.run(method.bind, params)
+        await self._prepared(arguments)
+
+    async def _prepared(self, arguments: list[Any]) -> None:
         prepared = self._prepare(arguments)
         if prepared is not None:
             await prepared

@@ -75,17 +75,22 @@ class WebSocketConnections:
             self._open.pop(socket, None)
         return socket
 
-    @staticmethod
     async def _read(
-        socket: web.WebSocketResponse, dispatcher: Dispatcher, session: Session, scope: TaskScope, limits: RpcLimits
+        self,
+        socket: web.WebSocketResponse,
+        dispatcher: Dispatcher,
+        session: Session,
+        scope: TaskScope,
+        limits: RpcLimits,
     ) -> None:
         free_calls = asyncio.Semaphore(CALLS_AT_ONCE)
+        free_long_calls = asyncio.Semaphore(1)  # parsed, a long message can take hundreds of megabytes
 
-        async def answer(response: Coroutine[Any, Any, bytes]) -> None:
+        async def answer(response: Coroutine[Any, Any, bytes], free: asyncio.Semaphore) -> None:
             try:
                 body = await response
             finally:
-                free_calls.release()
+                free.release()
             if body:
                 session.outbox.put(body)
 
@@ -100,13 +105,18 @@ class WebSocketConnections:
             if problem := _too_large(body, limits):
                 session.outbox.put(error_answer(RpcError(INVALID_REQUEST, problem)))
                 continue
+            if len(body) > limits.request_bytes_max:
+                await free_long_calls.acquire()
+                long_call = dispatcher.parsing_in(self._api.trace_lane).call(body, session.methods)
+                scope.spawn(answer(long_call, free_long_calls), "call")
+                continue
             response = dispatcher.begin(body, session.methods)
             if isinstance(response, bytes):
                 if response:
                     session.outbox.put(response)
                 continue
             await free_calls.acquire()
-            scope.spawn(answer(response), "call")
+            scope.spawn(answer(response, free_calls), "call")
 
     @staticmethod
     async def _write(socket: web.WebSocketResponse, session: Session) -> None:

@@ -100,6 +100,8 @@ class WorkLane:
                 return await asyncio.shield(task)
         except TimeoutError:
             raise deadline.error() from None
+        finally:
+            del task  # its exception refers to this frame: the cycle would keep the arguments in memory
 
     async def _work(self, function: Callable[..., T], args: tuple[Any, ...], kwargs: dict[str, Any]) -> T:
         try:

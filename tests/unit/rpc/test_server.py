@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import gc
+import tracemalloc
 from collections.abc import AsyncIterator
 from dataclasses import replace
+from threading import current_thread, main_thread
 from typing import Any
 
 import aiohttp
@@ -12,7 +15,9 @@ import orjson
 import pytest
 
 from evmesh.node.rpc.backend import RpcLimits
+from evmesh.node.rpc.dispatch import Dispatcher
 from evmesh.node.rpc.host_check import AccessPolicy, host_name
+from evmesh.node.rpc.methods import Method
 from evmesh.node.rpc.server import PortBusy, ServerConfig
 from evmesh.node.rpc.service import RpcService
 from evmesh.node.telemetry.metrics import Metrics
@@ -190,6 +195,68 @@ async def test_a_message_has_no_more_values_than_an_http_body_can_hold(served: A
         assert "more than 50000 JSON values" in (await socket.receive_json())["error"]["message"]
         await socket.send_bytes(request(b'"0x"').ljust(limits.message_bytes_max))
         assert (await socket.receive_json())["result"].startswith("0xc5d24601")
+
+
+@pytest.mark.parametrize("as_batch", [False, True])
+async def test_a_worker_parses_the_arguments_of_a_long_message(served: Any, monkeypatch: Any, as_batch: bool) -> None:
+    service, session, devnet = served
+    on_loop, bind = [], Method.bind
+    monkeypatch.setattr(
+        Method, "bind", lambda *given: on_loop.append(current_thread() is main_thread()) or bind(*given)
+    )
+    await devnet.send(devnet.signed(to=b"\x77" * 20, value=5))
+    requests = [
+        {"jsonrpc": "2.0", "id": 1, "method": "eth_getBalance", "params": [account, "pending"]}
+        for account in ("0x" + "77" * 20, "no address")
+    ]
+    answers = {}
+    async with session.ws_connect(service.url) as socket:
+        for more_bytes in (0, 1):
+            on_loop.clear()
+            answers[more_bytes] = []
+            for message in [requests] if as_batch else requests:
+                await socket.send_bytes(orjson.dumps(message).ljust(100_000 + more_bytes))
+                answer = await socket.receive_json()
+                answers[more_bytes] += answer if as_batch else [answer]
+            assert on_loop == [not more_bytes] * 2
+    assert answers[1] == answers[0]
+    assert (answers[1][0]["result"], answers[1][1]["error"]["code"]) == ("0x5", -32602)
+
+
+async def test_a_connection_has_one_long_message_in_progress(served: Any, monkeypatch: Any) -> None:
+    service, session, _ = served
+    events, begin, answer = [], Dispatcher.begin, Dispatcher._answer
+    monkeypatch.setattr(Dispatcher, "begin", lambda *given: events.append("parsed") or begin(*given))
+    monkeypatch.setattr(Dispatcher, "_answer", lambda *given: events.append("answered") or answer(*given))
+    async with session.ws_connect(service.url) as socket:
+        for message in (b"[%b]" % CALL, b"no JSON", CALL, b"[%b]" % CALL):
+            await socket.send_bytes(message.ljust(100_001))
+        assert ["error" in await socket.receive_json() for _ in range(4)] == [False, True, False, False]
+    assert events == ["parsed", "answered", "parsed", "parsed", "answered", "parsed", "answered"]
+
+
+@pytest.mark.parametrize("last_key", ["0x1", "no key"], ids=["the call fails", "parsing fails"])
+@pytest.mark.parametrize("as_batch", [False, True])
+async def test_a_failed_request_frees_its_memory_at_once(served: Any, last_key: str, as_batch: bool) -> None:
+    """A reference cycle would keep it until the garbage collector runs, which is seldom in a node."""
+    service, session, _ = served
+    entry = {"address": "0x" + "11" * 20, "storageKeys": ["0x" + "22" * 32] * 3_000 + [last_key]}
+    call = {"gas": "0x5208", "to": entry["address"], "accessList": [entry]}
+    request = {"jsonrpc": "2.0", "id": 1, "method": "eth_call", "params": [call]}
+    message = orjson.dumps([request] if as_batch else request)
+    used = []
+    async with session.ws_connect(service.url) as socket:
+        gc.disable()
+        tracemalloc.start()
+        try:
+            for _ in range(15):
+                await socket.send_bytes(message)
+                assert '"error"' in await socket.receive_str()
+                used.append(tracemalloc.get_traced_memory()[0])
+        finally:
+            tracemalloc.stop()
+            gc.enable()
+    assert min(used[10:]) - max(used[:5]) < len(message)
 
 
 async def test_what_fits_into_an_http_body_is_never_refused_for_its_values(served: Any) -> None:
