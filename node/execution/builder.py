@@ -24,6 +24,7 @@ from evmesh.node.execution.difficulty import next_difficulty
 from evmesh.node.execution.header import next_header_fields, next_slot_number
 from evmesh.node.execution.ommers import pay_rewards
 from evmesh.node.primitives.frozen import frozen
+from evmesh.node.primitives.kept_errors import without_frames
 from evmesh.node.primitives.scalars import ZERO_HASH, Address, Hash32
 from evmesh.node.types.blocks import Block, Header, Withdrawal
 from evmesh.node.types.invalid import InvalidTransaction
@@ -155,8 +156,7 @@ def _fill(
         try:
             run.apply(tx)
         except InvalidTransaction as refusal:
-            # its traceback would make a cycle with this frame, and keep the whole block in memory
-            skipped.append((tx, refusal.with_traceback(None)))
+            skipped.append((tx, without_frames(refusal)))
             continue
         included.append(tx)
         if bytes_left is not None:

@@ -25,6 +25,7 @@ from evmesh.node.execution.tracing import Replay
 from evmesh.node.execution.transaction import apply_transaction
 from evmesh.node.execution.validity import CheckedTransaction, check_gas_limit
 from evmesh.node.primitives.frozen import frozen
+from evmesh.node.primitives.kept_errors import without_frames
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.state.diff import AccountChange, StateDiff
 from evmesh.node.state.journal import JournaledState
@@ -149,7 +150,7 @@ def _compare(header: Header, view: StateView, context: ExecutionContext, before:
     try:
         after = _Run(header, view, replace(context, vm=CallsOnly(context.vm)), tx, watch)
     except InvalidTransaction as error:
-        refusal = error
+        refusal = without_frames(error)
     found = Comparison(tx, index, _code_hash(before), before.result, None if after is None else after.result, refusal)
     if after is not None:
         old, new = Counter(before.result.logs), Counter(after.result.logs)

@@ -10,6 +10,7 @@ from evmesh.node.execution.block import journal_on, run_of
 from evmesh.node.execution.block_run import BlockRun
 from evmesh.node.execution.builder import PayloadAttributes, draft_header
 from evmesh.node.execution.context import Parent
+from evmesh.node.primitives.kept_errors import without_frames
 from evmesh.node.primitives.scalars import Hash32
 from evmesh.node.state.pinned import NotHere
 from evmesh.node.types.invalid import InvalidTransaction
@@ -50,8 +51,7 @@ def missing_facts(
             except InvalidTransaction:
                 pass
             except NotHere as lacking:
-                # its traceback would make a cycle with this frame
-                missing[tx.hash] = lacking.with_traceback(None)
+                missing[tx.hash] = without_frames(lacking)
                 gas -= tx.gas_limit
                 run.abandon()  # a run cannot go on after a read has failed
                 run = begin()

@@ -29,6 +29,7 @@ from evmesh.node.p2p.rate_limit import Rate, TokenBucket
 from evmesh.node.p2p.switch import Switch
 from evmesh.node.p2p.verdict import ACCEPT, IGNORE, REJECT, Verdict
 from evmesh.node.primitives.bounded_cache import BoundedCache
+from evmesh.node.primitives.kept_errors import without_frames
 from evmesh.node.primitives.scalars import Hash32
 from evmesh.node.protocols.seen_transactions import SEEN_MAX, SEEN_MS, SeenTransactions
 from evmesh.node.protocols.transaction_messages import (
@@ -443,5 +444,5 @@ def _read(items: Mapping[Hash32, bytes]) -> list[Transaction | InvalidTransactio
             _ = tx.sender  # the transaction caches it
             read.append(tx)
         except InvalidTransaction as invalid:
-            read.append(invalid)
+            read.append(without_frames(invalid))
     return read

@@ -18,6 +18,7 @@ import orjson
 
 from evmesh.node.chain.pinned_facts import CannotFetch
 from evmesh.node.primitives.json_rpc import INTERNAL_ERROR, INVALID_REQUEST, METHOD_NOT_FOUND, PARSE_ERROR
+from evmesh.node.primitives.kept_errors import without_frames
 from evmesh.node.rpc.backend import RpcLimits
 from evmesh.node.rpc.errors import RESPONSE_TOO_LARGE, TIMED_OUT, RpcError, refused
 from evmesh.node.rpc.methods import Method
@@ -182,7 +183,7 @@ class Dispatcher:
             except NotHere as missing:
                 answer = missing
         if isinstance(answer, NotHere):
-            batch.missing[position] = answer.with_traceback(None)  # its frames hold the call's memory
+            batch.missing[position] = without_frames(answer)  # its frames hold the call's memory
         else:
             batch.put(position, answer)
 
@@ -271,15 +272,14 @@ class Dispatcher:
                 if prepared is not None:
                     await prepared
                     value = method.function(self._api, *arguments)
-                result = self._encoded(await value if iscoroutine(value) else value)
+                result: bytes | RpcError = self._encoded(await value if iscoroutine(value) else value)
             except NotHere as missing:
                 if not fetches:
                     raise
                 prepared = self._get(missing, arguments, started_ms)
                 continue
             except Exception as error:
-                # not in a variable: the error refers to this frame, and the cycle would keep the arguments in memory
-                return self._answer(request_id, method.name, started_ms, self._to_rpc_error(method, error))
+                result = self._to_rpc_error(method, error)
             return self._answer(request_id, method.name, started_ms, result)
 
     async def _get(self, missing: NotHere, arguments: list[Any], started_ms: int) -> None:
@@ -311,6 +311,7 @@ class Dispatcher:
 
     def _to_rpc_error(self, method: Method, error: BaseException) -> RpcError:
         """The error for the client. An unexpected exception is logged, and the client gets "internal error"."""
+        error = without_frames(error)  # they hold the request and all that the method computed
         if isinstance(error, RpcError):
             return error
         if isinstance(error, MissingNode):  # the state was pruned during the call

@@ -26,7 +26,7 @@ from evmesh.node.rpc.backend import RpcLimits
 from evmesh.node.rpc.errors import LIMIT_EXCEEDED, RpcError, refused
 from evmesh.node.rpc.log_criteria import LogCriteria, log_criteria
 from evmesh.node.rpc.log_search import encoded_log
-from evmesh.node.rpc.methods import MethodTable
+from evmesh.node.rpc.methods import Method, MethodTable
 from evmesh.node.rpc.parameters import AnyJson, ParameterError, parse
 from evmesh.node.runtime.runtime import Runtime
 from evmesh.node.txpool.pool import TxPool
@@ -101,7 +101,11 @@ class Session:
         self.subscriptions: dict[str, Subscription] = {}
         self._entropy = runtime.entropy
         self._subscriptions_max = limits.subscriptions_max
-        self.methods = METHODS.given(self)
+
+    @property
+    def methods(self) -> dict[str, Method]:
+        """A new table of its methods. Stored here, it would form a cycle that keeps the outbox in memory."""
+        return METHODS.given(self)
 
     def add(self, wanted: Subscription) -> str:
         """Add a subscription and return its id. Raises RpcError if there are too many."""

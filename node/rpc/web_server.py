@@ -15,6 +15,7 @@ import orjson
 from aiohttp import web
 
 from evmesh.node.primitives.json_rpc import INVALID_REQUEST
+from evmesh.node.primitives.kept_errors import without_frames
 from evmesh.node.rpc.api import Api
 from evmesh.node.rpc.dispatch import Dispatcher, error_answer
 from evmesh.node.rpc.errors import RpcError
@@ -35,6 +36,15 @@ Handler = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
 
 def _wants_websocket(request: web.BaseRequest) -> bool:
     return request.method == "GET" and request.headers.get("Upgrade", "").lower() == "websocket"
+
+
+async def _send(response: web.StreamResponse, request: web.BaseRequest) -> None:
+    """aiohttp would send it, too. But if the client disconnects, its error keeps the body in a reference cycle."""
+    try:
+        await response.prepare(request)
+        await response.write_eof()
+    except ConnectionError as error:
+        without_frames(error)
 
 
 class WebServer:
@@ -113,7 +123,7 @@ class WebServer:
         if not self._port.enter():
             return web.Response(status=503, text="too many requests at once\n", headers={"Retry-After": "1"})
         try:
-            return await self._routed(request)
+            response = await self._routed(request)
         except (web.HTTPException, ConnectionError):
             raise
         except Exception as error:  # a bug in a handler must not look like an error of the client
@@ -121,6 +131,9 @@ class WebServer:
             return web.Response(status=500, text="internal error\n")
         finally:
             self._port.leave()
+        if not response.prepared:
+            await _send(response, request)
+        return response
 
     async def _routed(self, request: web.BaseRequest) -> web.StreamResponse:
         origin = request.headers.get("Origin")

@@ -10,6 +10,7 @@ from typing import Any, Final
 from aiohttp import WSCloseCode, WSMsgType, web
 
 from evmesh.node.primitives.json_rpc import INVALID_REQUEST
+from evmesh.node.primitives.kept_errors import without_frames
 from evmesh.node.rpc.api import Api
 from evmesh.node.rpc.backend import RpcLimits
 from evmesh.node.rpc.dispatch import YIELD_EVERY, Dispatcher, error_answer
@@ -68,8 +69,8 @@ class WebSocketConnections:
                 scope.spawn(self._write(socket, session), "write")
                 scope.spawn(self._close_if_slow(socket, session), "cut off")
                 await self._read(socket, dispatcher, session, scope, limits)
-        except ConnectionError:
-            pass  # the client disconnected in the middle of a message
+        except ConnectionError as error:  # the client disconnected in the middle of a message
+            without_frames(error)  # aiohttp keeps the error in a reference cycle, and so the unsent messages
         finally:
             leave()
             self._open.pop(socket, None)
@@ -83,6 +84,7 @@ class WebSocketConnections:
         scope: TaskScope,
         limits: RpcLimits,
     ) -> None:
+        methods = session.methods
         free_calls = asyncio.Semaphore(CALLS_AT_ONCE)
         free_long_calls = asyncio.Semaphore(1)  # parsed, a long message can take hundreds of megabytes
 
@@ -107,10 +109,10 @@ class WebSocketConnections:
                 continue
             if len(body) > limits.request_bytes_max:
                 await free_long_calls.acquire()
-                long_call = dispatcher.parsing_in(self._api.trace_lane).call(body, session.methods)
+                long_call = dispatcher.parsing_in(self._api.trace_lane).call(body, methods)
                 scope.spawn(answer(long_call, free_long_calls), "call")
                 continue
-            response = dispatcher.begin(body, session.methods)
+            response = dispatcher.begin(body, methods)
             if isinstance(response, bytes):
                 if response:
                     session.outbox.put(response)

@@ -44,7 +44,9 @@ class TaskScope:
         return self._closing
 
     def _on_done(self, task: asyncio.Task[Any]) -> None:
-        self._tasks.pop(task, None)
+        if task not in self._tasks:  # ``close`` has seen it before its callback ran
+            return
+        del self._tasks[task]
         if task.cancelled():
             return
         error = task.exception()
@@ -69,8 +71,13 @@ class TaskScope:
         if self._parent_cancelled and self._parent is not None:
             # leaving the block answers the scope's own request to cancel; one from outside stays
             self._parent.uncancel()
+        # The parent's exception refers to this scope. A cycle would keep all that the tasks held in memory.
+        self._parent = None
         if self._error is not None:
-            raise self._error
+            try:
+                raise self._error
+            finally:
+                self._error = None
         if cancelled:
             raise asyncio.CancelledError
 

@@ -101,7 +101,7 @@ class _TcpConnection(asyncio.Protocol):
         self._buffer = bytearray()
         self._needed = LENGTH_BYTES  # so many bytes must be in the buffer before anybody looks again
         self._arrived = Wakeup()
-        self._on_frame: OnFrame = lambda frame: False
+        self._on_frame: OnFrame = _no_frames
         self._reader: asyncio.Future[None] | None = None  # is done when ``_on_frame`` gets no more frames
         self._paused = False
         self._ended = False
@@ -205,7 +205,10 @@ class _TcpConnection(asyncio.Protocol):
         self._on_frame = on_frame
         self._reader = asyncio.get_running_loop().create_future()
         self._pass_on()
-        await self._reader
+        try:
+            await self._reader
+        finally:  # both refer to the reader, which refers to this connection: the cycle would keep their buffers
+            self._on_frame, self._reader = _no_frames, None
 
     async def close(self) -> None:
         self._transport.close()
@@ -216,6 +219,10 @@ class _TcpConnection(asyncio.Protocol):
             pass  # the peer does not read, so there is no reason to wait
         finally:
             self._transport.abort()
+
+
+def _no_frames(frame: bytes) -> bool:
+    return False
 
 
 async def _accept(on_connection: OnConnection, connection: Connection) -> None:

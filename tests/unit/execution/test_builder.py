@@ -1,12 +1,12 @@
 from __future__ import annotations
 
-import gc
-import weakref
+from dataclasses import replace
 
 from evmesh.node.execution.header import check_header
 from evmesh.node.primitives.scalars import GWEI
 from evmesh.node.types.invalid import TransactionReason
 from evmesh.node.types.transactions import BLOB, Transaction
+from tests.garbage import no_cycles
 from tests.unit.execution.world import World, transaction
 
 
@@ -96,12 +96,6 @@ def test_attributes_reach_the_header() -> None:
 
 
 def test_a_skipped_candidate_does_not_keep_the_others_in_memory() -> None:
-    candidates = [transaction(0), transaction(1, nonce=5)]
-    included = weakref.ref(candidates[0])
-    gc.disable()  # a node collects cycles of old objects very seldom
-    try:
-        assert len(World().build(candidates).skipped) == 1
-        del candidates
-        assert included() is None
-    finally:
-        gc.enable()
+    world, unsigned = World(), replace(transaction(2), r=5, s=0)
+    with no_cycles():
+        assert len(world.build([transaction(0), transaction(1, nonce=5), unsigned]).skipped) == 2

@@ -18,6 +18,7 @@ from evmesh.node.runtime import transport
 from evmesh.node.runtime.runtime import system_runtime
 from evmesh.node.runtime.transport import Connection, ConnectionLost, TcpNetwork
 from evmesh.node.telemetry.logs import Log
+from tests.garbage import no_cycles
 
 TIMING = LinkTiming(ping_interval_ms=200, silence_ms_max=int(patient(600)))
 
@@ -102,6 +103,13 @@ async def test_a_node_that_stops_and_returns_is_found_again(four: Four) -> None:
     )
     await four.switches[3].start()
     await four.until(lambda: len(four.switches[3].peers()) == 3)
+
+
+async def test_a_session_that_has_ended_frees_its_buffers_at_once(four: Four) -> None:
+    with no_cycles():
+        await four.switches[3].stop()
+        await four.until(lambda: all(len(switch.peers()) == 2 for switch in four.switches[:3]))
+        assert await four.switches[0].requests.request(four.switches[1].node_id, "echo", b"?", 10_000) == b"?"
 
 
 async def test_rubbish_on_the_port_does_no_harm(four: Four) -> None:

@@ -21,6 +21,7 @@ from evmesh.node.protocols import transactions
 from evmesh.node.protocols.seen_transactions import SEEN_MS
 from evmesh.node.protocols.transaction_messages import BATCH, HASHES, WANTED
 from evmesh.node.types.transactions import Transaction
+from tests.garbage import no_cycles
 from tests.unit.execution.world import transaction
 from tests.unit.protocols_transactions.pools import Pools
 from tests.unit.txpool.pool_world import follow
@@ -314,6 +315,13 @@ def test_random_payloads_raise_nothing(topic: str, payload: bytes) -> None:
 def test_malformed_payloads_are_lies(pools: Pools, topic: str, payload: bytes) -> None:
     pools.mesh("a", "b")
     assert pools.judge("a", "b", topic, payload) is VerdictKind.REJECT
+
+
+def test_a_batch_with_an_invalid_transaction_is_freed_at_once(pools: Pools) -> None:
+    pools.mesh("a", "b")
+    batch = bytes(msgpack.packb([transaction(0).encode(), b"\x02\xc1\x80"]))
+    with no_cycles():
+        assert pools.judge("a", "b", BATCH, batch) is VerdictKind.REJECT
 
 
 def test_announcements_without_end_fill_no_more_than_their_share(pools: Pools) -> None:

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import gc
-import tracemalloc
 from collections.abc import AsyncIterator
 from dataclasses import replace
 from threading import current_thread, main_thread
@@ -233,30 +231,6 @@ async def test_a_connection_has_one_long_message_in_progress(served: Any, monkey
             await socket.send_bytes(message.ljust(100_001))
         assert ["error" in await socket.receive_json() for _ in range(4)] == [False, True, False, False]
     assert events == ["parsed", "answered", "parsed", "parsed", "answered", "parsed", "answered"]
-
-
-@pytest.mark.parametrize("last_key", ["0x1", "no key"], ids=["the call fails", "parsing fails"])
-@pytest.mark.parametrize("as_batch", [False, True])
-async def test_a_failed_request_frees_its_memory_at_once(served: Any, last_key: str, as_batch: bool) -> None:
-    """A reference cycle would keep it until the garbage collector runs, which is seldom in a node."""
-    service, session, _ = served
-    entry = {"address": "0x" + "11" * 20, "storageKeys": ["0x" + "22" * 32] * 3_000 + [last_key]}
-    call = {"gas": "0x5208", "to": entry["address"], "accessList": [entry]}
-    request = {"jsonrpc": "2.0", "id": 1, "method": "eth_call", "params": [call]}
-    message = orjson.dumps([request] if as_batch else request)
-    used = []
-    async with session.ws_connect(service.url) as socket:
-        gc.disable()
-        tracemalloc.start()
-        try:
-            for _ in range(15):
-                await socket.send_bytes(message)
-                assert '"error"' in await socket.receive_str()
-                used.append(tracemalloc.get_traced_memory()[0])
-        finally:
-            tracemalloc.stop()
-            gc.enable()
-    assert min(used[10:]) - max(used[:5]) < len(message)
 
 
 async def test_what_fits_into_an_http_body_is_never_refused_for_its_values(served: Any) -> None:

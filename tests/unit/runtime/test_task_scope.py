@@ -7,6 +7,7 @@ import asyncio
 import pytest
 
 from evmesh.node.runtime.task_scope import TaskScope
+from tests.garbage import no_cycles
 
 
 async def sleeper(log: list[str], name: str, linger: int = 0) -> None:
@@ -150,3 +151,20 @@ async def test_scopes_nest() -> None:
 
     with pytest.raises(ValueError, match="deep"):
         await outer()
+
+
+@pytest.mark.parametrize("turns", [1, 2, 10], ids=["as the block ends", "just before", "long before"])
+async def test_a_failed_task_leaves_no_reference_cycle(turns: int) -> None:
+    async def fail() -> None:
+        raise ValueError("failed")
+
+    async def run() -> None:
+        async with TaskScope("test") as scope:
+            scope.spawn(fail(), "fails")
+            for _ in range(turns):
+                await asyncio.sleep(0)
+
+    with no_cycles():
+        failures = await asyncio.gather(run(), return_exceptions=True)
+        assert str(failures.pop()) == "failed"
+        await asyncio.sleep(0)
