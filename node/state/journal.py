@@ -69,7 +69,7 @@ class JournaledState:
         self._created: dict[Address, bool] = {}
         self._destroyed: dict[Address, bool] = {}
         self._touched: dict[Address, bool] = {}
-        self._refund = 0
+        self._refund = {"gas": 0}  # not a number: its undo entry would refer to this object, a reference cycle
         self._logs: list[Iterable[Log]] = []
 
     # --- transactions ---
@@ -89,7 +89,7 @@ class JournaledState:
         self._created = {}
         self._destroyed = {}
         self._touched = {}
-        self._refund = 0
+        self._refund["gas"] = 0
         self._logs = []
 
     def end_transaction(self, remove_empty: bool = True) -> None:
@@ -419,12 +419,12 @@ class JournaledState:
     @property
     def refund(self) -> int:
         """The refund counter of the transaction, without the limit at its end."""
-        return self._refund
+        return self._refund["gas"]
 
     def add_refund(self, amount: int) -> None:
         """Add to the refund counter; ``amount`` can be negative."""
-        self._undo.append((self, "_refund", self._refund))
-        self._refund += amount
+        self._undo.append((self._refund, "gas", self._refund["gas"]))
+        self._refund["gas"] += amount
 
     @property
     def logs(self) -> tuple[Log, ...]:

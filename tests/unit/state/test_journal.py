@@ -12,6 +12,7 @@ from evmesh.node.state.genesis_state import GenesisAccount, state_from_alloc
 from evmesh.node.state.journal import JournaledState
 from evmesh.node.state.view import EmptyView, TrieView
 from evmesh.node.types.receipts import Log
+from tests.garbage import no_cycles
 
 A, B, C, D, NOBODY = (Address(bytes((n,)) * 20) for n in (1, 2, 3, 4, 9))
 CODE = b"\x60\x00"
@@ -413,6 +414,11 @@ def test_destroyed_and_paid_in_a_later_transaction(journal: JournaledState) -> N
 
 
 # --- refund, logs, undo ---
+
+
+def test_a_journal_with_a_refund_is_freed_at_once() -> None:
+    with no_cycles():
+        JournaledState(EmptyView()).add_refund(4_800)
 
 
 def test_refund_and_logs_are_undone_and_end(journal: JournaledState) -> None:
