@@ -18,7 +18,7 @@ from evmesh.node.rpc.errors import invalid_params, refused
 from evmesh.node.rpc.eth_blocks import get_block
 from evmesh.node.rpc.eth_transactions import send_encoded
 from evmesh.node.rpc.methods import Json, cheat, dev_method
-from evmesh.node.rpc.parameters import Amount, AnyJson, ParameterError, amount, data, fields, items
+from evmesh.node.rpc.parameters import Amount, AnyJson, ParameterError, amount, data, fields, items, named, parse
 from evmesh.node.rpc.transaction_request import TransactionRequest, transaction_request
 from evmesh.node.types.decisions import Drop, Reset, Rollback, Start
 
@@ -185,16 +185,21 @@ async def reset(api: Api, forking: AnyJson = None) -> None:
     await api.dev.order(Reset(await _start(api, forking) if forking else None))
 
 
+def _forking(value: object) -> tuple[str, int | None]:
+    """Parse the options of anvil_reset: (URL or empty, block number or None)."""
+    options = fields(fields(value, "options").get("forking") or {}, "forking")
+    url, number = options.get("jsonRpcUrl") or "", options.get("blockNumber")
+    if not isinstance(url, str) or (url and not url.startswith(("http://", "https://"))):
+        raise ParameterError("forking.jsonRpcUrl is not an http:// or https:// URL")
+    return url, None if number is None else named(amount, number, "forking.blockNumber")
+
+
 async def _start(api: Api, forking: object) -> Start | None:
     """The block that the user names; None for that of the genesis file. Raises RpcError."""
     pinned, pin = api.backend.chain.pinned, api.backend.chain.genesis.pin
     if pinned is None or pin is None:
         raise refused("only a network that was started with --fork-url can start again from a block of another chain")
-    options = fields(fields(forking, "options").get("forking") or {}, "forking")
-    url, number = options.get("jsonRpcUrl") or "", options.get("blockNumber")
-    if not isinstance(url, str) or (url and not url.startswith(("http://", "https://"))):
-        raise invalid_params("invalid argument 0: forking.jsonRpcUrl is not an http:// or https:// URL")
-    chosen = None if number is None else amount(number)
+    url, chosen = parse(_forking, forking, 0)
     if not url and chosen == pin.number:
         return None
     try:

@@ -76,6 +76,15 @@ def test_all_nodes_start_again_from_another_block(start_network, tmp_path):
         net[1].rpc("anvil_reset", forking(foreign[0].url))
     with pytest.raises(RpcError, match="it has no block 999"):
         net[1].rpc("anvil_reset", forking(number=999))
+    for wrong, words in (
+        ("0x1", "options: expected an object"),
+        ({"forking": "0x1"}, "forking: expected an object"),
+        ({"forking": {"blockNumber": "latest"}}, "forking.blockNumber: "),
+        ({"forking": {"blockNumber": -1}}, "forking.blockNumber: "),
+        ({"forking": {"jsonRpcUrl": "localhost"}}, "forking.jsonRpcUrl is not"),
+    ):
+        with pytest.raises(RpcError, match=f"invalid argument 0: {words}"):
+            net[1].rpc("anvil_reset", wrong)
     net[1].rpc("anvil_reset")
     check(blocks[1], 130)
     block_hash = origin[0].rpc("eth_getBlockByNumber", hex(blocks[1]), False)["hash"]
