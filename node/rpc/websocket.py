@@ -70,8 +70,11 @@ class WebSocketConnections:
                 scope.spawn(self._close_if_slow(socket, session), "cut off")
                 await self._read(socket, dispatcher, session, scope, limits)
         except ConnectionError as error:  # the client disconnected in the middle of a message
-            without_frames(error)  # aiohttp keeps the error in a reference cycle, and so the unsent messages
+            without_frames(error)
         finally:
+            # aiohttp keeps both errors in reference cycles. Their frames would keep the unsent messages.
+            if (kept := socket.exception()) is not None:
+                without_frames(kept)
             leave()
             self._open.pop(socket, None)
         return socket
