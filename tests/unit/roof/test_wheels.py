@@ -1,4 +1,4 @@
-"""Every dependency has a wheel for every platform and Python that pyproject.toml promises.
+"""Every dependency has a wheel for every promised platform and Python, and its oldest allowed version works.
 
 uv resolves for other platforms than this one; it asks the package index that pip is configured for here.
 """
@@ -16,7 +16,8 @@ from pathlib import Path
 
 import pytest
 
-PROJECT = tomllib.loads((Path(__file__).parents[3] / "pyproject.toml").read_text("utf-8"))["project"]
+ROOT = Path(__file__).parents[3]
+PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]
 PYTHONS = [found[1] for text in PROJECT["classifiers"] if (found := re.search(r"Python :: (3\.\d+)$", text))]
 PLATFORMS = {
     "Linux x86-64": "x86_64-manylinux_2_28",
@@ -78,3 +79,33 @@ def test_all_dependencies_have_wheels(platform: str, python: str) -> None:
 
 def test_a_missing_wheel_is_noticed() -> None:
     assert "no usable wheels" in resolve(["llvmlite"], PYTHONS[0], PLATFORMS["Alpine x86-64"])
+
+
+USES_THE_LIBRARIES = (
+    "tests/unit/crypto/test_bls12_381.py",
+    "tests/unit/crypto/test_kzg.py",
+    "tests/unit/crypto/test_secp256k1.py",
+    "tests/unit/p2p/test_handshake.py",
+    "tests/unit/rpc/test_subscriptions.py",
+    "tests/unit/storage/test_lmdb_database.py",
+)
+
+
+def test_the_oldest_allowed_versions_work(tmp_path):
+    """pip keeps what a user's environment has, if pyproject.toml allows it."""
+    # another LLVM would compile the native machine again
+    wanted = [one for one in PROJECT["dependencies"] if not one.startswith("llvmlite")]
+    command = [sys.executable, "-m", "uv", "pip", "install", "--quiet", "--only-binary=:all:", f"--target={tmp_path}"]
+    command += ["--resolution=lowest-direct", "--index-strategy=unsafe-best-match", f"--python={sys.executable}"]
+    done = subprocess.run([*command, *index_options(), *wanted], capture_output=True, text=True, cwd=os.sep)
+    if done.returncode == NO_ANSWER:
+        pytest.skip(f"no package index: {done.stderr.splitlines()[0]}")
+    assert done.returncode == 0, done.stderr
+    done = subprocess.run(
+        [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", *USES_THE_LIBRARIES],
+        capture_output=True,
+        text=True,
+        cwd=ROOT,
+        env=os.environ | {"PYTHONPATH": str(tmp_path)},
+    )
+    assert done.returncode == 0, done.stdout[-3000:]
