@@ -8,7 +8,7 @@ E = TypeVar("E", bound=BaseException)
 
 
 def without_frames(error: E) -> E:
-    """The same error without its traceback and its causes.
+    """Remove the error's traceback and causes, and return the error.
 
     These refer to all local variables of the calls that failed and of their callers. If one of those holds the error,
     that is a reference cycle. A node collects cycles very seldom, however many bytes they keep in memory.

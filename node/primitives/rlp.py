@@ -15,8 +15,8 @@ Encodable: TypeAlias = "bytes | bytearray | int | Sequence[Encodable]"
 DEPTH_MAX: Final = 64
 """The maximum depth of nested lists. Ethereum needs at most 8; deeper input could exhaust the stack."""
 ITEMS_MAX: Final = 2**20
-"""The most items that ``limited`` lets through. An empty list needs 1 byte in RLP and 64 in memory, so they can take
-about 70 MB. A transaction with so many needs more than 800 M gas."""
+"""The most items that ``limited`` accepts. Decoded, so many empty lists take about 70 MB. A valid transaction with so
+many items would need more than 800 M gas."""
 
 EMPTY_STRING: Final = b"\x80"
 EMPTY_LIST: Final = b"\xc0"
@@ -121,16 +121,16 @@ def use(
     _split[:] = [splitter]
 
 
-def limited(data: bytes, more_items: int = 0) -> bytes:
+def limited(data: bytes, higher_max: int = 0) -> bytes:
     """Return ``data`` if it has at most ITEMS_MAX items, counted at all depths. Raises RLPError.
 
-    Call it before decoding bytes from outside, unless they are known to be short. ``more_items``: a higher limit, for
+    Call it before decoding bytes from outside, unless they are known to be short. ``higher_max``: the limit for
     formats whose valid data can exceed ITEMS_MAX.
     """
     end = len(data)
     if end <= ITEMS_MAX:
         return data
-    offset, items_max = 0, max(ITEMS_MAX, more_items)
+    offset, items_max = 0, max(ITEMS_MAX, higher_max)
     for _ in range(items_max):
         start, stop, is_list = payload_span(data, offset, end)
         offset = start if is_list else stop

@@ -288,13 +288,13 @@ class Dispatcher:
         if self._clock.monotonic_ms() - started_ms > self._limits.request_time_ms:
             raise RpcError(TIMED_OUT, "request timed out while state of the pinned block was fetched; try again")
         await self._fetch(missing)
-        await self._prepared(arguments)
+        await self._wait_until_prepared(arguments)
 
     async def _parse_into(self, arguments: list[Any], lane: WorkLane, method: Method, params: object) -> None:
         arguments += await lane.run(method.bind, params)
-        await self._prepared(arguments)
+        await self._wait_until_prepared(arguments)
 
-    async def _prepared(self, arguments: list[Any]) -> None:
+    async def _wait_until_prepared(self, arguments: list[Any]) -> None:
         prepared = self._prepare(arguments)
         if prepared is not None:
             await prepared
@@ -311,7 +311,7 @@ class Dispatcher:
 
     def _to_rpc_error(self, method: Method, error: BaseException) -> RpcError:
         """The error for the client. An unexpected exception is logged, and the client gets "internal error"."""
-        error = without_frames(error)  # they hold the request and all that the method computed
+        error = without_frames(error)  # its frames hold the request and all that the method computed
         if isinstance(error, RpcError):
             return error
         if isinstance(error, MissingNode):  # the state was pruned during the call

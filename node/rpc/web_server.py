@@ -39,7 +39,7 @@ def _wants_websocket(request: web.BaseRequest) -> bool:
 
 
 async def _send(response: web.StreamResponse, request: web.BaseRequest) -> None:
-    """aiohttp would send it, too. But if the client disconnects, its error keeps the body in a reference cycle."""
+    """Send the response here, because aiohttp would keep its body in a reference cycle if the client disconnects."""
     try:
         await response.prepare(request)
         await response.write_eof()

@@ -207,7 +207,7 @@ class _TcpConnection(asyncio.Protocol):
         self._pass_on()
         try:
             await self._reader
-        finally:  # both refer to the reader, which refers to this connection: the cycle would keep their buffers
+        finally:  # both refer to the caller, which refers to this connection: that cycle would keep the buffers
             self._on_frame, self._reader = _no_frames, None
 
     async def close(self) -> None:

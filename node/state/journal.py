@@ -69,7 +69,7 @@ class JournaledState:
         self._created: dict[Address, bool] = {}
         self._destroyed: dict[Address, bool] = {}
         self._touched: dict[Address, bool] = {}
-        self._refund = {"gas": 0}  # not a number: its undo entry would refer to this object, a reference cycle
+        self._refund = {"gas": 0}  # in a dict, so that the undo log needs no reference to the journal (a cycle)
         self._logs: list[Iterable[Log]] = []
 
     # --- transactions ---

@@ -190,7 +190,10 @@ def bloom_of(encoded_header: bytes) -> int:
 
 _BLOCK_ITEMS_MAX: Final = 4
 TRANSACTIONS_MAX: Final = 2**18
-"""In a block that is decoded; so many transfers need 5,500 M gas. A transaction can have 10 bytes, and take 500."""
+"""The most transactions that the decoder accepts in a block. So many transfers would need 5,500 M gas.
+
+The size of the block is no sufficient limit: a transaction of 10 bytes takes 500 bytes of memory.
+"""
 
 
 @frozen
@@ -217,7 +220,7 @@ def _withdrawal_from_item(item: rlp.Item) -> Withdrawal:
     )
 
 
-def _items(encoded: bytes) -> list[rlp.Item]:
+def _decode_items(encoded: bytes) -> list[rlp.Item]:
     return [] if encoded == rlp.EMPTY_LIST else rlp.decode_list(rlp.limited(encoded))
 
 
@@ -361,6 +364,6 @@ def block_from_parts(header: Header, body: list[bytes]) -> Block:
     return Block(
         header=header,
         transactions=_transactions(body[0]),
-        ommers=tuple(map(header_from_item, _items(body[1]))),
-        withdrawals=tuple(map(_withdrawal_from_item, _items(body[2]))) if len(body) == 3 else None,
+        ommers=tuple(map(header_from_item, _decode_items(body[1]))),
+        withdrawals=tuple(map(_withdrawal_from_item, _decode_items(body[2]))) if len(body) == 3 else None,
     )
