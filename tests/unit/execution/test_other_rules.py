@@ -14,6 +14,7 @@ from evmesh.node.forks import amsterdam, berlin, istanbul, osaka, prague
 from evmesh.node.primitives.scalars import Address
 from evmesh.node.state.genesis_state import GenesisAccount
 from evmesh.node.types.invalid import TransactionReason
+from tests.garbage import no_cycles
 from tests.unit.evm.program import call_operation, operation, program, push, returning
 from tests.unit.execution.world import COINBASE, SENDERS, World, contract, transaction
 
@@ -80,6 +81,14 @@ def test_a_limit_below_what_is_paid_before_code_runs_cannot_be_sent() -> None:
     assert found.refusal is not None
     assert found.refusal.reason is TransactionReason.INTRINSIC_GAS_BELOW_FLOOR_GAS_COST
     assert found.sufficient_gas_limit == 12_000 + 3_000 + 64 * 1_000
+
+
+def test_a_refusal_does_not_keep_the_states_in_memory() -> None:
+    world = a_world()
+    block = world.build([to(SENDERS[1], data=bytes(1_000), gas_limit=31_000)]).block
+    replay = Replay(block, world.view(), world.context(block.header))
+    with no_cycles():
+        assert [found.refusal is not None for found in compare_block(replay, amsterdam.SPEC)] == [True]
 
 
 def test_a_limit_that_no_longer_suffices() -> None:
