@@ -33,8 +33,10 @@ def host_name(header: str) -> str:
 
 def is_private(name: str) -> bool:
     """Whether the name is an IP address, has no dot (``localhost``, Compose's ``n0``), or has a private ending."""
-    if "." not in name or name.endswith(PRIVATE_ENDINGS):
-        return True
+    return "." not in name or name.endswith(PRIVATE_ENDINGS) or _is_address(name)
+
+
+def _is_address(name: str) -> bool:
     try:
         ip_address(name)
     except ValueError:
@@ -69,6 +71,18 @@ class AccessPolicy:
             return True
         name = host_name(header)
         return is_private(name) or name in self._hosts
+
+    def is_rebound(self, origin: str | None, host: str | None, port: int) -> bool:
+        """Whether a page has reached the node's ``port`` by DNS rebinding of a private name.
+
+        A node serves no pages. So if a page has the node's own name and port, that name led to another server before.
+        A page behind a reverse proxy has the proxy's port.
+        """
+        if origin is None or host is None or not _is_same(origin, host) or not origin.endswith(f":{port}"):
+            return False
+        name = host_name(host)
+        configured = "*" in self._hosts or name in self._hosts or "*" in self._origins
+        return not (configured or self._is_trusted(origin) or _is_address(name))
 
     def allowed_origin(self, origin: str | None) -> str | None:
         """The value of Access-Control-Allow-Origin, or None if the page may not read responses."""

@@ -128,7 +128,7 @@ class RpcServer:
         async with self._importing:
             if self._web is None:
                 make = await self._backend.runtime.workers.run(_import_web_server)
-                self._web = make(*self._web_arguments)
+                self._web = make(*self._web_arguments, self._address[1])
             return self._web
 
     async def _web_protocol(self) -> asyncio.Protocol | None:

@@ -38,6 +38,11 @@ def _wants_websocket(request: web.BaseRequest) -> bool:
     return request.method == "GET" and request.headers.get("Upgrade", "").lower() == "websocket"
 
 
+def _may_come_from_a_page(request: web.BaseRequest) -> bool:
+    """Some WebSocket libraries send an Origin, too. A page cannot change the User-Agent of its WebSocket."""
+    return not _wants_websocket(request) or request.headers.get("User-Agent", "").startswith("Mozilla/")
+
+
 async def _send(response: web.StreamResponse, request: web.BaseRequest) -> None:
     """Send the response here, because aiohttp would keep its body in a reference cycle if the client disconnects."""
     try:
@@ -60,11 +65,13 @@ class WebServer:
         restricted: Dispatcher,
         metrics: Metrics,
         guard: Callable[[str | None], str] | None,
+        port_number: int,
     ) -> None:
         self._dispatcher = dispatcher
         self._restricted = restricted
         self._backend = api.backend
         self._port = port
+        self._port_number = port_number
         self._policy = policy
         self._request_bytes_max = request_bytes_max
         self._metrics = metrics
@@ -115,8 +122,13 @@ class WebServer:
         )
 
     async def _handle(self, request: web.BaseRequest) -> web.StreamResponse:
-        if not self._policy.host_allowed(request.headers.get("Host")):
+        if len(request.headers.getall("Host", ())) > 1:  # older versions of aiohttp accept this
+            return web.Response(status=400, text="more than one Host header\n")
+        origin, host = request.headers.get("Origin"), request.headers.get("Host")
+        if not self._policy.host_allowed(host):
             return web.Response(status=403, text="invalid host specified\n")
+        if self._policy.is_rebound(origin, host, self._port_number) and _may_come_from_a_page(request):
+            return web.Response(status=403, text="this looks like DNS rebinding; allow the host name with --vhosts\n")
         problem = "" if self._guard is None else self._guard(request.headers.get("Authorization"))
         if problem:
             return web.Response(status=401, text=f"{problem}\n")

@@ -89,6 +89,40 @@ async def test_host_header_against_rebinding(served: Any) -> None:
         assert (await post(served, Host=host))[0] == 403, host
 
 
+BROWSER = {"User-Agent": "Mozilla/5.0"}
+
+
+def page_at(host: str) -> dict[str, str]:
+    return {"Host": host, "Origin": f"http://{host}"}
+
+
+async def handshake(served: Any, **headers: str) -> int:
+    service, session, _ = served
+    try:
+        async with session.ws_connect(service.url, headers=headers):
+            return 101
+    except aiohttp.WSServerHandshakeError as error:
+        return error.status
+
+
+@pytest.mark.parametrize("name", ["evil.local", "EVIL.test", "evil"])
+async def test_a_page_cannot_rebind_a_private_name(served: Any, name: str) -> None:
+    page = page_at(f"{name}:{served[0].url.rpartition(':')[2]}")
+    status, body, _ = await post(served, **page)  # in Firefox a page can choose the User-Agent of a POST
+    assert (status, b"--vhosts" in body) == (403, True)
+    assert await handshake(served, **page, **BROWSER) == 403
+    assert await handshake(served, **page) == 101  # Python's websocket-client sends such an Origin
+
+
+async def test_pages_under_safe_names_and_behind_a_proxy_are_answered(served: Any) -> None:
+    port = served[0].url.rpartition(":")[2]
+    safe = [f"{name}:{port}" for name in ("localhost", "x.localhost", "192.168.1.5", "[::1]", "node.example")]
+    for host in (*safe, "dapp.test", "mac.local:5173"):
+        assert (await post(served, **page_at(host), **BROWSER))[0] == 200, host
+        assert await handshake(served, **page_at(host), **BROWSER) == 101, host
+    assert (await post(served, Host=f"mac.local:{port}", Origin="https://app.example", **BROWSER))[0] == 200
+
+
 async def test_cross_origin(served: Any) -> None:
     service, session, _ = served
     status, _, headers = await post(served, Origin="https://app.example")
