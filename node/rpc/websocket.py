@@ -47,6 +47,8 @@ class WebSocketConnections:
         self._api = api
         self._broadcast = Broadcast(api.backend.chain, api.backend.pool, lambda: syncing(api))
         self._open: dict[web.WebSocketResponse, None] = {}
+        self._free_long_calls = asyncio.Semaphore(1)
+        """One for all connections: parsed, a long message can take hundreds of megabytes."""
 
     async def handle(self, request: web.BaseRequest, dispatcher: Dispatcher, trusted: bool) -> web.StreamResponse:
         """Serve a connection until it is closed. If not ``trusted``, a client has the size limit of HTTP bodies."""
@@ -89,15 +91,18 @@ class WebSocketConnections:
     ) -> None:
         methods = session.methods
         free_calls = asyncio.Semaphore(CALLS_AT_ONCE)
-        free_long_calls = asyncio.Semaphore(1)  # parsed, a long message can take hundreds of megabytes
 
-        async def answer(response: Coroutine[Any, Any, bytes], free: asyncio.Semaphore) -> None:
-            try:
-                body = await response
-            finally:
-                free.release()
-            if body:
+        async def answer(response: Coroutine[Any, Any, bytes]) -> None:
+            if body := await response:
                 session.outbox.put(body)
+
+        def start(response: Coroutine[Any, Any, bytes], free: asyncio.Semaphore) -> None:
+            # not in ``answer``: if the client leaves at once, the task is cancelled before its first step
+            def end(_: object) -> None:
+                response.close()
+                free.release()
+
+            scope.spawn(answer(response), "call").add_done_callback(end)
 
         messages = 0
         async for message in socket:
@@ -111,9 +116,8 @@ class WebSocketConnections:
                 session.outbox.put(error_answer(RpcError(INVALID_REQUEST, problem)))
                 continue
             if len(body) > limits.request_bytes_max:
-                await free_long_calls.acquire()
-                long_call = dispatcher.parsing_in(self._api.trace_lane).call(body, methods)
-                scope.spawn(answer(long_call, free_long_calls), "call")
+                await self._free_long_calls.acquire()
+                start(dispatcher.parsing_in(self._api.trace_lane).call(body, methods), self._free_long_calls)
                 continue
             response = dispatcher.begin(body, methods)
             if isinstance(response, bytes):
@@ -121,7 +125,7 @@ class WebSocketConnections:
                     session.outbox.put(response)
                 continue
             await free_calls.acquire()
-            scope.spawn(answer(response, free_calls), "call")
+            start(response, free_calls)
 
     @staticmethod
     async def _write(socket: web.WebSocketResponse, session: Session) -> None:

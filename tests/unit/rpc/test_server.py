@@ -267,6 +267,36 @@ async def test_a_connection_has_one_long_message_in_progress(served: Any, monkey
     assert events == ["parsed", "answered", "parsed", "parsed", "answered", "parsed", "answered"]
 
 
+async def test_long_messages_of_all_connections_take_turns(served: Any, monkeypatch: Any) -> None:
+    service, session, _ = served
+    events, call = [], Dispatcher.call
+
+    async def slowly(*given: Any) -> Any:
+        events.append("begun")
+        await asyncio.sleep(0.05)
+        events.append("ended")
+        return await call(*given)
+
+    async def ask() -> str:
+        async with session.ws_connect(service.url) as socket:
+            await socket.send_bytes(CALL.ljust(100_001))
+            return (await socket.receive_json())["result"]
+
+    monkeypatch.setattr(Dispatcher, "call", slowly)
+    assert await asyncio.gather(ask(), ask(), ask()) == [hex(7331)] * 3
+    assert events == ["begun", "ended"] * 3
+
+
+async def test_a_client_that_leaves_gives_up_the_turn_of_its_long_message(served: Any) -> None:
+    service, session, _ = served
+    for _ in range(20):
+        async with session.ws_connect(service.url) as socket:
+            await socket.send_bytes(CALL.ljust(100_001))
+    async with session.ws_connect(service.url) as socket:
+        await socket.send_bytes(CALL.ljust(100_001))
+        assert (await socket.receive_json())["result"] == hex(7331)
+
+
 async def test_what_fits_into_an_http_body_is_never_refused_for_its_values(served: Any) -> None:
     service, session, devnet = served
     call = orjson.dumps(orjson.loads(CALL) | {"comment": "," * (devnet.backend.limits.request_bytes_max - 100)})
