@@ -77,7 +77,7 @@ _OPTIONS: Final[dict[str, dict[str, Any]]] = {
     "vhosts": {
         "multiple": True,
         "metavar": "NAME",
-        "help": "A host name for the nodes. Private names such as host.docker.internal always work.",
+        "help": "A host name for the nodes. Programs can use private names such as host.docker.internal anyway.",
     },
     "log-level": {"help": "debug, info (default), warning or error."},
     "log-format": {"help": "text (default) or json."},

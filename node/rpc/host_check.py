@@ -75,8 +75,8 @@ class AccessPolicy:
     def is_rebound(self, origin: str | None, host: str | None, port: int) -> bool:
         """Whether a page has reached the node's ``port`` by DNS rebinding of a private name.
 
-        A node serves no pages. So if a page has the node's own name and port, that name led to another server before.
-        A page behind a reverse proxy has the proxy's port.
+        A node serves no pages. So if a page's origin has the node's name and port, the browser loaded the page while
+        that name pointed to another server. Behind a reverse proxy, the origin has the proxy's port instead.
         """
         if origin is None or host is None or not _is_same(origin, host) or not origin.endswith(f":{port}"):
             return False

@@ -30,6 +30,9 @@ _SILENT: Final = logging.Logger("aiohttp", logging.CRITICAL + 1)
 """aiohttp would log a traceback for every malformed request, so that anybody could fill the node's log."""
 
 WEBSOCKET_PATHS: Final = ("/", "/ws")
+REBOUND: Final = (
+    "this looks like DNS rebinding; allow the host name with --vhosts (evmesh anvil: the origin with --allow-origin)\n"
+)
 
 Handler = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
 
@@ -39,7 +42,11 @@ def _wants_websocket(request: web.BaseRequest) -> bool:
 
 
 def _may_come_from_a_page(request: web.BaseRequest) -> bool:
-    """Some WebSocket libraries send an Origin, too. A page cannot change the User-Agent of its WebSocket."""
+    """Whether a request with an Origin header may come from a web page.
+
+    Some WebSocket libraries send that header, too. Their User-Agent tells them from a browser, and a page cannot change
+    the User-Agent of a WebSocket.
+    """
     return not _wants_websocket(request) or request.headers.get("User-Agent", "").startswith("Mozilla/")
 
 
@@ -53,7 +60,7 @@ async def _send(response: web.StreamResponse, request: web.BaseRequest) -> None:
 
 
 class WebServer:
-    """Answers the requests of connections that are handed over to it. The arguments are those of ``RpcServer``."""
+    """Answers the requests of connections that ``RpcServer`` has accepted on ``port_number`` and hands over."""
 
     def __init__(
         self,
@@ -128,7 +135,7 @@ class WebServer:
         if not self._policy.host_allowed(host):
             return web.Response(status=403, text="invalid host specified\n")
         if self._policy.is_rebound(origin, host, self._port_number) and _may_come_from_a_page(request):
-            return web.Response(status=403, text="this looks like DNS rebinding; allow the host name with --vhosts\n")
+            return web.Response(status=403, text=REBOUND)
         problem = "" if self._guard is None else self._guard(request.headers.get("Authorization"))
         if problem:
             return web.Response(status=401, text=f"{problem}\n")

@@ -48,7 +48,7 @@ class WebSocketConnections:
         self._broadcast = Broadcast(api.backend.chain, api.backend.pool, lambda: syncing(api))
         self._open: dict[web.WebSocketResponse, None] = {}
         self._free_long_calls = asyncio.Semaphore(1)
-        """One for all connections: parsed, a long message can take hundreds of megabytes."""
+        """Long messages of all connections take turns, because parsing one can take hundreds of megabytes."""
 
     async def handle(self, request: web.BaseRequest, dispatcher: Dispatcher, trusted: bool) -> web.StreamResponse:
         """Serve a connection until it is closed. If not ``trusted``, a client has the size limit of HTTP bodies."""
@@ -97,7 +97,7 @@ class WebSocketConnections:
                 session.outbox.put(body)
 
         def start(response: Coroutine[Any, Any, bytes], free: asyncio.Semaphore) -> None:
-            # not in ``answer``: if the client leaves at once, the task is cancelled before its first step
+            # A callback cleans up, because ``answer`` never runs if the client disconnects at once.
             def end(_: object) -> None:
                 response.close()
                 free.release()
