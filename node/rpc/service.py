@@ -87,7 +87,7 @@ class RpcService(RpcServer):
         dispatcher = make_dispatcher(self.api, metrics)
         other_site = refused(
             "a page of another site may not move accounts or state of this network; start it with --cors and the page's"
-            " origin to allow that"
+            " origin to allow that (evmesh anvil: --allow-origin)"
         )
         restricted = dispatcher.refusing(DEV_METHODS, other_site)
         super().__init__(self.api, config, backend.limits, dispatcher, restricted, metrics)
