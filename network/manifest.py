@@ -257,7 +257,7 @@ class Manifest:
                 raise BadInput(f"{', '.join(named)} needs --fork-url", "give the URL of a node of the other chain")
             return
         if self.genesis is not None:
-            raise BadInput("--fork-url and --genesis exclude each other: each says what accounts there are")
+            raise BadInput("--fork-url and a genesis file both say what accounts there are", "use only one of them")
 
     def _check_clients(self) -> None:
         if not self.client:

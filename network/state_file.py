@@ -9,7 +9,6 @@ import gzip
 import io
 import json
 import shutil
-import threading
 import zlib
 from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
@@ -18,7 +17,7 @@ from typing import Any, Final
 
 from evmesh.network.client import NodeClient
 from evmesh.network.failures import BadInput
-from evmesh.network.user_files import json_of, number_of, read_bytes, text_of
+from evmesh.network.user_files import json_of, number_of, read_bytes, text_of, writing
 from evmesh.node.primitives.hexadecimal import from_data, to_data
 
 GZIP: Final = b"\x1f\x8b"
@@ -118,9 +117,6 @@ def _blocks(state: Json, warn: Callable[[str], None]) -> list[Json]:
 
 def save(client: NodeClient, place: Path) -> None:
     """Write the network's state to a file. Raises Failure, OSError."""
-    target = file_at(place)
     dump = from_data(client.call("anvil_dumpState"))
-    part = target.with_name(f"{target.name}.{threading.get_ident()}")
-    with gzip.GzipFile(fileobj=io.BytesIO(dump)) as state, part.open("wb") as file:
+    with gzip.GzipFile(fileobj=io.BytesIO(dump)) as state, writing(file_at(place)) as file:
         shutil.copyfileobj(state, file)
-    part.replace(target)  # so that there is always a whole file

@@ -1,13 +1,16 @@
-"""Reads files from users: opens them, decodes their text and reports what is wrong."""
+"""Files of users: reads them, decodes their text and reports what is wrong; writes them whole or not at all."""
 
 from __future__ import annotations
 
 import json
+import os
 import re
+import shutil
 import tomllib
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, BinaryIO, Final
 
 from evmesh.network.failures import BadInput
 from evmesh.node.primitives import foreign_json
@@ -103,6 +106,30 @@ def read_toml(path: Path, bytes_max: int) -> dict[str, Any]:
         raise BadInput(f"{path} is not TOML: nested too deeply") from None
     except ValueError as error:
         raise BadInput(f"{path} is not TOML: {error}") from None
+
+
+@contextmanager
+def writing(path: Path) -> Iterator[BinaryIO]:
+    """Write a file, which appears when it is whole. It keeps its mode, and a link to it stays. Raises OSError."""
+    if path.exists() and not path.is_file():  # a pipe or a device: root could replace even /dev/null
+        with path.open("wb") as file:
+            yield file
+        return
+    target = Path(os.path.realpath(path))
+    part = target.with_name(f".{target.name}.part-{os.getpid()}")
+    try:
+        with part.open("wb") as file:
+            with suppress(OSError):  # the file is new, or its file system has no modes
+                shutil.copymode(target, part)
+            yield file
+        part.replace(target)
+    except OSError as error:
+        if error.filename == str(part):
+            error.filename = str(path)
+        raise
+    finally:
+        with suppress(OSError):
+            part.unlink()
 
 
 def number_of(value: object, default: int) -> int:

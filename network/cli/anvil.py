@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import closing
 from pathlib import Path
+from threading import TIMEOUT_MAX
 from typing import Any, Final
 
 import click
@@ -130,6 +131,8 @@ def anvil(as_json: bool, format_json: bool, quiet: bool, **flags: Any) -> None:
         raise BadInput("--mnemonic and --mnemonic-random exclude each other", "use only one of them")
     if flags["state_interval"] is not None and not (flags["dump_state"] or flags["state"]):
         raise BadInput("--state-interval has no file", "name one with --state or --dump-state")
+    if not 0 <= (flags["state_interval"] or 0) <= TIMEOUT_MAX:
+        raise BadInput(f"--state-interval: {flags['state_interval']} is not a number of seconds", "write it like 5")
     with closing(WarmServer()) as server:
         with Loading(server.close):
             # imported here: while this loads, the server loads the node's modules on another core

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import threading
-import time
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -15,51 +14,62 @@ from evmesh.network.cli.anvil_settings import settings_of
 from evmesh.network.cli.output import Output
 from evmesh.network.cli.start import stay
 from evmesh.network.client import NodeClient
+from evmesh.network.cluster import leftovers, port_holders, ports
 from evmesh.network.cluster.observer import clients_of
 from evmesh.network.cluster.run_directory import NetworkFile
 from evmesh.network.cluster.warm_server import WarmServer
 from evmesh.network.failures import BadInput, Failure
 from evmesh.network.genesis import FACTORY
 from evmesh.network.manifest import Manifest, NodeManifest
+from evmesh.network.manifest_values import READERS, read_value
 from evmesh.network.provision import begin, funded_accounts
 from evmesh.node.primitives.hexadecimal import to_data
 
 
 def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
     """Start the network and stay until Ctrl-C. ``flags``: the options of the command. Raises Failure."""
+    manifest = Manifest().with_values(settings_of(flags, out.progress), "command line")
+    # before the state is read: the network that has the port may be about to save it
+    manifest = _with_first_port(manifest, flags["port"]).checked()
     state: Path | None = flags["state"]
     source = flags["load_state"] or (state if state is not None and state_file.file_at(state).exists() else None)
     target = flags["dump_state"] or state
     loaded = None if source is None else state_file.read(source)
-    manifest = Manifest().with_values(settings_of(flags, out.progress), "command line")
-    if flags["port"]:
-        manifest = replace(manifest, node={"n0": NodeManifest(port=flags["port"])})
-    directory = begin(manifest.checked(), report=out.progress)
+    if target is not None and not target.parent.is_dir():
+        out.progress(f"warning: there is no folder {target.parent}; make it, or the state cannot be saved there")
+    directory = begin(manifest, report=out.progress)
     clients: list[NodeClient] = []
-    prepared = save_failed = False
+    saver: threading.Thread | None = None
+    ending = threading.Event()
+    prepared = keep_files = False
 
     def prepare() -> None:
-        nonlocal loaded, prepared
+        nonlocal loaded, prepared, saver
         _prepare(clients, directory.network(), loaded, flags, out)
         loaded, prepared = None, True
         if target is not None and flags["state_interval"] is not None:
-            again = (clients[0], target, flags["state_interval"])
-            threading.Thread(target=_save_again, args=again, daemon=True).start()
+            again = (clients[0], target, flags["state_interval"], ending)
+            thread = threading.Thread(target=_save_again, args=again, daemon=True)
+            thread.start()
+            saver = thread
 
     def finish() -> None:
-        nonlocal save_failed
+        nonlocal keep_files
         if target is None or not prepared:  # a part of the state must not replace the file that it comes from
             return
         try:
             out.progress(f"writing the state to {target}")
+            ending.set()
+            if saver is not None:
+                saver.join()  # its older state must not replace the last one
             state_file.save(clients[0], target)
         except (Failure, OSError, KeyboardInterrupt, interrupts.Terminated) as error:
-            save_failed = True
+            keep_files = True
             out.progress(f"warning: the state could not be written to {target}: {str(error) or 'interrupted'}")
             out.progress(f"the network's files are kept; continue with: evmesh up --resume --name {directory.name}")
 
     def clean_up() -> None:
-        if not directory.running() and not save_failed:
+        if not directory.running() and not keep_files:
             directory.remove()
 
     with interrupts.BeforeTermination(clean_up):
@@ -67,10 +77,25 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
             directory.add_artifacts(*flags["artifacts"])
             clients += clients_of(directory.network())
             stay(server, directory, False, out, prepare, finish, kept=False, console=not flags["disable_console_log"])
+        except Failure as failure:
+            keep_files |= str(directory.path) in failure.hint  # it sends users to the logs
+            raise
         finally:
             for client in clients:
                 client.close()
             clean_up()
+
+
+def _with_first_port(manifest: Manifest, port: int) -> Manifest:
+    """Give the port to n0. Waits for it: suites start a network while their last one still stops. Raises Failure."""
+    if not read_value(READERS["port"], port, "--port"):
+        return manifest
+    ports.check_host(manifest.host)
+    leftovers.clear_ports(manifest.host, [port])
+    if ports.still_busy(manifest.host, [port]):
+        hint = "choose another with --port, or let the system choose with --port 0"
+        raise port_holders.refusal(manifest.host, [port], hint)
+    return replace(manifest, node={"n0": NodeManifest(port=port)})
 
 
 def _prepare(
@@ -110,8 +135,7 @@ def _write_config(path: Path, network: NetworkFile, client: NodeClient) -> None:
         raise BadInput(f"{path} cannot be written: {error.strerror}") from None
 
 
-def _save_again(client: NodeClient, target: Path, seconds: float) -> None:
-    while True:
-        time.sleep(seconds)
+def _save_again(client: NodeClient, target: Path, seconds: float, ending: threading.Event) -> None:
+    while not ending.wait(seconds):
         with suppress(Failure, OSError):  # the next time may succeed, and the last time reports errors
             state_file.save(client, target)

@@ -21,6 +21,7 @@ from evmesh.network.cli.output import Output
 from evmesh.network.cli.progress import Progress, progress
 from evmesh.network.failures import BadInput, Busy, Failure
 from evmesh.network.foreign_genesis import as_mined, read_foreign, signers_of
+from evmesh.network.user_files import writing
 from evmesh.node.chain.chain import Chain, WrongGenesis
 from evmesh.node.chain.genesis import Genesis, GenesisError, genesis_from_json
 from evmesh.node.chain.store import CorruptDatabase
@@ -172,21 +173,19 @@ def export(datadir: Path, force: bool, file: Path, first: int, last: int | None,
     out = Output(as_json)
     if file.exists() and not force:
         raise BadInput(f"{file} exists", hint="choose another name, or give --force")
-    part = file.with_name(f".{file.name}.part-{os.getpid()}")
-    with _translated(), _cleared(part):
-        with _opened(datadir, _genesis_of_network(datadir)) as chain:
-            head = chain.head.number
-            end = head if last is None else last
-            if head == 0 and first > 0:
-                raise BadInput("nothing to export: the chain has only its genesis block", "make a block first")
-            if not first <= end <= head:
-                raise BadInput(f"blocks {first} to {end}: the chain here has 0 to {head}")
-            with (
-                progress("exporting blocks", end - first + 1, quiet=as_json) as bar,
-                gzip.open(part, "wb") if file.suffix == ".gz" else part.open("wb") as stream,
-            ):
-                count = export_blocks(chain, stream, first, end, _counted(bar))  # type: ignore[arg-type]
-        part.replace(file)
+    with _translated(), _opened(datadir, _genesis_of_network(datadir)) as chain:
+        head = chain.head.number
+        end = head if last is None else last
+        if head == 0 and first > 0:
+            raise BadInput("nothing to export: the chain has only its genesis block", "make a block first")
+        if not first <= end <= head:
+            raise BadInput(f"blocks {first} to {end}: the chain here has 0 to {head}")
+        with (
+            progress("exporting blocks", end - first + 1, quiet=as_json) as bar,
+            writing(file) as plain,
+            gzip.GzipFile(file.name, "wb", fileobj=plain) if file.suffix == ".gz" else plain as stream,
+        ):
+            count = export_blocks(chain, stream, first, end, _counted(bar))  # type: ignore[arg-type]
     out.line(f"exported blocks {first} to {end} to {file}")
     out.document({"file": str(file), "first": first, "last": end, "blocks": count, "bytes": file.stat().st_size})
     return 0

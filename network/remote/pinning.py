@@ -145,7 +145,10 @@ async def _choose(source: Source, number: int | None) -> tuple[Source, Header]:
             problems.append(f"{endpoint.place}: {wrong}")
         finally:
             await endpoint.close()
-    raise BadInput(f"no block to begin with: {'; '.join(problems)}", "does the URL need a key, or --fork-header?")
+    raise BadInput(
+        f"no block to begin with: {'; '.join(problems)}",
+        "check the URL, and whether it needs a key or --fork-header",
+    )
 
 
 async def _proves(endpoint: Endpoint, header: Header) -> bool:

@@ -4,9 +4,12 @@ import json
 import os
 import pty
 import random
+import resource
 import signal
+import socket
 import subprocess
 import sys
+import threading
 import time
 from contextlib import contextmanager
 from pathlib import Path
@@ -14,7 +17,10 @@ from pathlib import Path
 import pytest
 
 from evmesh.network.client import NodeClient, RpcError
+from evmesh.network.cluster.companion import violation_file
 from evmesh.network.cluster.ports import pick_free
+from evmesh.network.cluster.process import write_json
+from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.interrupts import ECHO_SECONDS
 
 DUMP = Path(__file__).parents[1] / "unit" / "rpc" / "anvil_dump.json"
@@ -173,6 +179,89 @@ def test_a_state_that_cannot_be_written_is_not_lost(shell, tmp_path):
     client = NodeClient(resumed["nodes"][0]["url"])
     assert client.balance(bytes.fromhex(OTHER[2:])) == 7
     client.close()
+
+
+def test_a_link_to_the_state_file_stays_a_link(shell, tmp_path):
+    state, link = tmp_path / "state.json", tmp_path / "link.json"
+    state.write_bytes(DUMP.read_bytes())
+    link.symlink_to(state)
+    with anvil(shell, "--state", link) as client:
+        client.call("anvil_setBalance", OTHER, "0x7")
+    assert link.is_symlink()
+    assert json.loads(state.read_bytes())["accounts"][OTHER]["balance"] == "0x7"
+
+
+def test_the_state_is_saved_at_intervals(shell, tmp_path):
+    folder = tmp_path / "states"
+    folder.mkdir()
+    state = folder / "state.json"
+    state_with_slots(state, 10_000)
+    with anvil(shell, "--state", state, "--state-interval", 0) as client:
+        client.call("anvil_setBalance", OTHER, "0x8")
+        while json.loads(state.read_bytes())["accounts"][OTHER]["balance"] != "0x8":
+            time.sleep(0.02)
+        client.call("anvil_setBalance", OTHER, "0x9")
+    assert json.loads(state.read_bytes())["accounts"][OTHER]["balance"] == "0x9"
+    assert list(folder.iterdir()) == [state]
+
+
+def test_a_missing_folder_for_the_state_is_reported_at_the_start(shell, tmp_path):
+    process = shell.start("anvil", "--nodes", "1", "--port", "0", "--dump-state", str(tmp_path / "out" / "state.json"))
+    next(line for line in process.stdout if line.startswith("ready in"))
+    (tmp_path / "out").mkdir()
+    process.send_signal(signal.SIGINT)
+    assert f"warning: there is no folder {tmp_path / 'out'}" in process.communicate()[1]
+    assert (tmp_path / "out" / "state.json").exists()
+
+
+def test_a_busy_port_is_refused_before_the_banner(shell, monkeypatch):
+    monkeypatch.setitem(shell.environment, "EVMESH_PATIENCE", "0.1")  # the holder will not let go
+    with socket.create_server(("127.0.0.1", 0)) as holder:
+        port = holder.getsockname()[1]
+        code, out, err = shell.run("anvil", "--port", str(port))
+    assert (code, out) == (5, "")
+    assert err.startswith(f"error: port {port} on 127.0.0.1 is in use")
+    assert "--port 0" in err
+
+
+def test_a_start_waits_for_the_last_one_to_save_its_state(shell, tmp_path):
+    """Suites stop one network and start the next on the same port, without waiting."""
+    words = ("--port", str(pick_free("127.0.0.1", 1)[0]), "--state", str(tmp_path))
+    last = shell.start("anvil", "--nodes", "1", *words)
+    next(line for line in last.stdout if line.startswith("ready in"))
+    client = NodeClient(f"http://127.0.0.1:{words[1]}")
+    client.call("anvil_setBalance", OTHER, "0x7")
+    client.close()
+    stop = threading.Timer(1.5, last.send_signal, [signal.SIGTERM])
+    stop.start()
+    try:
+        with anvil(shell, *words) as client:
+            assert client.balance(bytes.fromhex(OTHER[2:])) == 7
+    finally:
+        stop.join()
+        last.communicate()
+
+
+def test_the_log_of_a_node_that_did_not_start_stays(shell):
+    done = subprocess.run(
+        [sys.executable, "-m", "evmesh.network", "anvil", "--nodes", "1", "--port", "0"],
+        capture_output=True,
+        text=True,
+        env={**shell.environment, "PYTHONDONTWRITEBYTECODE": "1"},
+        preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (20_000, 20_000)),  # no room for a database
+    )
+    assert done.returncode == 1
+    assert Path(done.stderr.partition("its whole log: ")[2].strip()).is_file(), done.stderr
+
+
+def test_the_logs_of_nodes_that_disagree_stay(shell):
+    process = shell.start("anvil", "--nodes", "1", "--port", "0")
+    next(line for line in process.stdout if line.startswith("ready in"))
+    run = RunDirectory((shell.state / "evmesh" / "latest").resolve())
+    write_json(violation_file(run), {"sentence": "two blocks are final"})  # as the judge does
+    _, err = process.communicate()
+    assert (process.returncode, "logs are in " in err) == (3, True), err
+    assert run.log_file("n0").is_file()
 
 
 def test_the_first_block_has_the_base_fee_that_was_asked_for(shell):

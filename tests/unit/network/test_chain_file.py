@@ -156,6 +156,10 @@ def test_in_and_out_again(made, tmp_path, capsys) -> None:
     assert call(capsys, "export", tmp_path / "part.rlp.gz", 3, 4, "--datadir", target)[0] == 0
     assert gzip.decompress((tmp_path / "part.rlp.gz").read_bytes()) == blocks[2].encode() + blocks[3].encode()
 
+    (tmp_path / "link.rlp").symlink_to("part.rlp.gz")
+    assert call(capsys, "export", tmp_path / "link.rlp", 3, 3, "--datadir", target, "--force")[0] == 0
+    assert (tmp_path / "part.rlp.gz").read_bytes() == blocks[2].encode()
+
     code, out, _ = call(capsys, *words)
     assert (code, json.loads(out)["imported"], json.loads(out)["skipped"]) == (0, 0, 8)
     code, _, err = call(capsys, "export", tmp_path / "out.rlp", "--datadir", target)

@@ -2,6 +2,8 @@
 
 import gzip
 import json
+import os
+import stat
 import subprocess
 import sys
 
@@ -130,3 +132,38 @@ def test_a_file_for_which_there_is_no_memory(tmp_path):
     path.write_text("[" + ",".join(['{"balance": "0x1"}'] * 1_500_000) + "]")
     done = subprocess.run([sys.executable, "-c", IN_LITTLE_MEMORY, path], capture_output=True, text=True, check=True)
     assert "is too large for the available memory" in done.stdout
+
+
+def test_a_written_file_keeps_its_mode_and_is_whole_or_unchanged(tmp_path):
+    path = tmp_path / "a"
+    path.write_bytes(b"old")
+    path.chmod(0o600)
+
+    def interrupted():
+        with user_files.writing(path) as file:
+            file.write(b"ne")
+            raise KeyboardInterrupt
+
+    with pytest.raises(KeyboardInterrupt):
+        interrupted()
+    assert (path.read_bytes(), list(tmp_path.iterdir())) == (b"old", [path])
+    with user_files.writing(path) as file:
+        file.write(b"new")
+    assert (path.read_bytes(), stat.S_IMODE(path.stat().st_mode)) == (b"new", 0o600)
+
+
+def test_a_pipe_is_written_to_and_not_replaced(tmp_path):
+    pipe = tmp_path / "pipe"
+    os.mkfifo(pipe)
+    with open(os.open(pipe, os.O_RDONLY | os.O_NONBLOCK), "rb") as reader:
+        with user_files.writing(pipe) as file:
+            file.write(b"state")
+        assert reader.read() == b"state"
+    assert pipe.is_fifo()
+
+
+def test_an_error_in_writing_names_the_users_file(tmp_path):
+    path = tmp_path / "none" / "a"
+    with pytest.raises(FileNotFoundError) as caught, user_files.writing(path):
+        pass
+    assert caught.value.filename == str(path)
