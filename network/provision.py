@@ -80,19 +80,28 @@ def choose_places(manifest: Manifest) -> tuple[dict[str, Place], str]:
     http, http_note, http_busy = _choose(manifest, "port", "--port")
     p2p, p2p_note, p2p_busy = _choose(manifest, "p2p_port", "--p2p-port", taken=set(http))
     if http_busy or p2p_busy:
-        others = " ".join(
-            f"{flag} {getattr(manifest, key) + _SHIFT}"
-            for flag, key, busy in (("--port", "port", http_busy), ("--p2p-port", "p2p_port", p2p_busy))
-            if busy
-        )
-        free = "--port 0" if http_busy else "--p2p-port 0"
-        hint = f"choose others with {others}, or let the system choose with {free}"
+        hint = _other_ports(manifest, {"port": http_busy, "p2p_port": p2p_busy})
         raise port_holders.refusal(manifest.host, [*http_busy, *p2p_busy, *_busy_page(manifest)], hint)
     dial = ports.reachable(manifest.host)
     places = {
         name: Place(manifest.host, http[index], manifest.host, p2p[index], dial) for index, name in enumerate(names)
     }
     return places, "; ".join(note for note in (http_note, p2p_note) if note)
+
+
+def _other_ports(manifest: Manifest, busy: Mapping[str, list[int]]) -> str:
+    """How users avoid the ports that are in use, which are listed by setting."""
+    own = [
+        f"{key} in [node.{name}]"
+        for key in busy
+        for name, node in manifest.node.items()
+        if getattr(node, key) in busy[key]
+    ]
+    if own:  # no option changes these
+        return f"change {' and '.join(own)}"
+    flags = {f"--{key.replace('_', '-')}": getattr(manifest, key) + _SHIFT for key in busy if busy[key]}
+    others = " ".join(f"{flag} {port}" for flag, port in flags.items())
+    return f"choose others with {others}, or let the system choose with {next(iter(flags))} 0"
 
 
 def _choose(manifest: Manifest, key: str, flag: str, taken: set[int] | None = None) -> tuple[list[int], str, list[int]]:
@@ -108,12 +117,12 @@ def _choose(manifest: Manifest, key: str, flag: str, taken: set[int] | None = No
         free = iter(ports.pick_free(manifest.host, manifest.nodes, avoided))
         return [port or next(free) for port in fixed]
 
-    if base == 0:
-        return any_free(), "", []
-    wanted = block(base)
+    wanted = block(base) if base else [port for port in fixed if port]
     if len(set(wanted) | (taken or set())) != len(wanted) + len(taken or ()):
         raise BadInput(f"two nodes would share a port: {wanted}", f"choose another {flag}")
     leftovers.clear_ports(manifest.host, wanted)
+    if base == 0:
+        return any_free(), "", [port for port in wanted if not ports.is_free(manifest.host, port)]
     requested = key in manifest.given or any(fixed)
     if manifest.port == 0 and not requested and not ports.claim(manifest.host, wanted):
         return any_free(), f"{flag} {base} is in use, using free ports", []

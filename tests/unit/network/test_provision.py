@@ -200,6 +200,23 @@ def test_a_busy_port_names_the_holder_and_the_flag():
         assert "pytest" in caught.value.message or "python" in caught.value.message
 
 
+@pytest.mark.parametrize("key", ["port", "p2p_port"])
+@pytest.mark.parametrize("free", [True, False])
+def test_a_busy_port_of_one_node_names_its_table(key, free):
+    with socket.create_server(("127.0.0.1", 0)) as holder:
+        bases = {"port": 0, "p2p_port": 0} | ({} if free else {key: ports.pick_free("127.0.0.1", 1)[0]})
+        manifest = Manifest(nodes=1, node={"n0": NodeManifest(**{key: holder.getsockname()[1]})}, **bases)
+        with pytest.raises(Busy) as caught:
+            provision.choose_places(manifest)
+    assert caught.value.hint.endswith(f"or change {key} in [node.n0]")
+
+
+def test_two_nodes_cannot_name_one_port_among_free_ones():
+    same = NodeManifest(port=20_500)
+    with pytest.raises(BadInput, match="share a port"):
+        provision.choose_places(Manifest(nodes=2, port=0, p2p_port=0, node={"n0": same, "n1": same}))
+
+
 def test_default_ports_give_way_to_another_network_only(make_run):
     with socket.socket() as holder:
         holder.bind(("127.0.0.1", 0))
