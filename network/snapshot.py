@@ -80,17 +80,19 @@ def save(run: RunDirectory, target: Path) -> dict[str, Any]:
             "heads": {node.name: _head(copies / node.name) for node in network.nodes if (copies / node.name).exists()},
         }
         partial = target.with_name(target.name + ".partial")
-        descriptor = os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
         try:
+            descriptor = os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
             with os.fdopen(descriptor, "wb") as file:
                 _write(file, run, network, copies, about)
                 file.flush()
                 os.fsync(file.fileno())
             partial.rename(target)
         except OSError as error:
-            raise Failure(f"cannot write {target}: {error.strerror}", "is there room on the disk?") from None
+            hint = "choose a folder that exists, that you may write to, and that has room"
+            raise Failure(f"cannot write {target}: {error.strerror}", hint) from None
         finally:
-            partial.unlink(missing_ok=True)
+            with contextlib.suppress(OSError):
+                partial.unlink()
     return about
 
 

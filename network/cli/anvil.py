@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from contextlib import closing
 from pathlib import Path
-from threading import TIMEOUT_MAX
 from typing import Any, Final
 
 import click
 
-from evmesh.network.cli.group import json_option
+from evmesh.network.cli.group import Number, json_option
 from evmesh.network.cli.output import Output
 from evmesh.network.cli.setting_options import artifacts_option
 from evmesh.network.cluster.warm_server import WarmServer
@@ -108,7 +107,7 @@ Examples:
     "--mnemonic-random", type=int, is_flag=False, flag_value=12, metavar="[WORDS]", help="New accounts (default 12)."
 )
 @click.option("--config-out", type=click.Path(path_type=Path), help="Write accounts and fees to this file, as JSON.")
-@click.option("-s", "--state-interval", type=float, help="Also save the state every so many seconds.")
+@click.option("-s", "--state-interval", type=Number(min=0), help="Also save the state every so many seconds.")
 @click.option("--disable-console-log", "--no-console-log", is_flag=True, help="Do not print what contracts say.")
 @click.option("--disable-default-create2-deployer", "--no-create2", "no_create2", is_flag=True, help="Remove its code.")
 @click.option(
@@ -131,8 +130,6 @@ def anvil(as_json: bool, format_json: bool, quiet: bool, **flags: Any) -> None:
         raise BadInput("--mnemonic and --mnemonic-random exclude each other", "use only one of them")
     if flags["state_interval"] is not None and not (flags["dump_state"] or flags["state"]):
         raise BadInput("--state-interval has no file", "name one with --state or --dump-state")
-    if not 0 <= (flags["state_interval"] or 0) <= TIMEOUT_MAX:
-        raise BadInput(f"--state-interval: {flags['state_interval']} is not a number of seconds", "write it like 5")
     with closing(WarmServer()) as server:
         with Loading(server.close):
             # imported here: while this loads, the server loads the node's modules on another core

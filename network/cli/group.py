@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib
+import math
 from collections.abc import Callable
 from keyword import iskeyword
 from pathlib import Path
@@ -122,6 +123,17 @@ def evmesh() -> None:
     patient(1)  # report an invalid EVMESH_PATIENCE before anything starts
 
 
+class Number(click.FloatRange):
+    """A float in a range. Click lets "nan" through, and "inf" is more seconds than the system can wait."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
+        """The number, and at most a billion."""
+        number = float(super().convert(value, param, ctx))
+        if math.isnan(number):
+            self.fail(f"{value} is not a number.", param, ctx)
+        return min(number, 1e9)
+
+
 def together(*options: Decorator) -> Decorator:
     """One decorator for several options, in the order of the help."""
 
@@ -148,7 +160,7 @@ signer_options: Final = together(
 )
 gas_option: Final = click.option("--gas", type=click.IntRange(min=1), help="Gas limit (default: estimated).")
 timeout_option: Final = click.option(
-    "--timeout", type=click.FloatRange(min=0), default=60.0, show_default=True, help="Seconds to wait."
+    "--timeout", type=Number(min=0), default=60.0, show_default=True, help="Seconds to wait."
 )
 follow_options: Final = together(
     click.option(

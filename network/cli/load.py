@@ -9,7 +9,7 @@ from pathlib import Path
 
 import click
 
-from evmesh.network.cli.group import json_option, network_option
+from evmesh.network.cli.group import Number, json_option, network_option
 from evmesh.network.cli.output import Output, seconds
 from evmesh.network.cli.progress import progress
 from evmesh.network.cli.quantities import duration_ms
@@ -44,7 +44,7 @@ Exit code 1: a transaction was rejected, failed or got lost; 3: the nodes differ
 """
 )
 @click.argument("kinds", nargs=-1, metavar="[KIND]...")
-@click.option("--rate", type=click.FloatRange(0.01, RATE_MAX), default=50.0, show_default=True, help="Per second.")
+@click.option("--rate", type=Number(0.01, RATE_MAX), default=50.0, show_default=True, help="Per second.")
 @click.option("--for", "length", default="20s", show_default=True, metavar="TIME", help="How long.")
 @click.option("--senders", type=click.IntRange(1, 1000), default=32, show_default=True, help="The number of senders.")
 @click.option("--nodes", "node_names", default="all", show_default=True, metavar="NODES", help="The nodes to use.")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Mapping
 from typing import Final
@@ -28,7 +29,10 @@ def _parse(text: str, units: Mapping[str, float], what: str, example: str) -> fl
     unit = match.group(2).lower().removesuffix("/s") if match else ""
     if match is None or unit not in units:
         raise BadInput(f"{text!r} is no {what}", f"write it like {example}")
-    return float(match.group(1)) * units[unit]
+    value = float(match.group(1)) * units[unit]
+    if math.isinf(value):
+        raise BadInput(f"the {what} is too large", f"write it like {example}")
+    return value
 
 
 def duration_ms(text: str, negative: bool = False) -> int:

@@ -15,7 +15,7 @@ from evmesh.node.runtime.runtime import Entropy
 def stream_key(seed: int, *purpose: str) -> bytes:
     """The 32-byte key of one stream. Each purpose is preceded by its length, so ("ab", "c") is not ("a", "bc")."""
     digest = blake2b(digest_size=32, person=b"evmesh-simulator")
-    digest.update(seed.to_bytes(32, "big", signed=True))
+    digest.update((seed % 2**256).to_bytes(32, "big"))
     for part in purpose:
         text = part.encode()
         digest.update(len(text).to_bytes(4, "big") + text)

@@ -1,11 +1,13 @@
 """The command line where no node is needed: help, mistakes, exit codes, JSON."""
 
 import json
+import threading
 
 import pytest
 
 from evmesh.network.__main__ import run
-from evmesh.network.cli import group
+from evmesh.network.cli import group, quantities
+from evmesh.network.failures import BadInput
 
 
 def outcome(capsys, *words):
@@ -42,8 +44,10 @@ def test_help_lists_all_commands_without_importing_them(capsys):
         (["anvil", "--chain", "moon"], 2, "mainnet"),
         (["anvil", "--host", "127.0.0.1,::1"], 2, "not an address of this machine"),
         (["anvil", "--state-interval", "5"], 2, "--dump-state"),
-        (["anvil", "--state", "/none/a.json", "--state-interval", "-1"], 2, "number of seconds"),
-        (["anvil", "--state", "/none/a.json", "--state-interval", "nan"], 2, "number of seconds"),
+        (["anvil", "--state", "/none/a.json", "--state-interval", "-1"], 2, "not in the range"),
+        (["anvil", "--state", "/none/a.json", "--state-interval", "nan"], 2, "not a number"),
+        (["status", "--watch", "--interval", "nan"], 2, "not a number"),
+        (["load", "--rate", "nan"], 2, "not a number"),
         (["anvil", "--port", "70000"], 2, "0 to 65535"),
         (["anvil", "--port", "-5"], 2, "0 to 65535"),
         (["anvil", "--init", "/none.json", "--fork-url", "http://127.0.0.1:1"], 2, "a genesis file"),
@@ -169,3 +173,17 @@ def test_a_resumed_network_leaves_the_environments_settings_to_new_ones(monkeypa
     monkeypatch.setattr("evmesh.network.cli.start.up", lambda server, file, given, *more: seen.append(given))
     assert outcome(capsys, "up", *words)[0] == 0
     assert seen == [given]
+
+
+def test_an_endless_interval_is_one_that_the_system_can_wait_for():
+    assert group.Number(min=0).convert("inf", None, None) <= threading.TIMEOUT_MAX
+
+
+@pytest.mark.parametrize("read", [quantities.duration_ms, quantities.byte_count, quantities.drift_ppm])
+def test_a_quantity_beyond_all_floats_is_refused(read):
+    with pytest.raises(BadInput, match="too large"):
+        read("9" * 400 + ("s" if read is quantities.duration_ms else ""))
+
+
+def test_a_hash_can_be_the_seed_of_a_simulation(capsys):
+    assert outcome(capsys, "simulate", "--level", "1", "--until", "3s", "--seed", str(2**256 - 1))[0] == 0

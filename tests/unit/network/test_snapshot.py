@@ -9,7 +9,7 @@ import pytest
 
 from evmesh.network import snapshot
 from evmesh.network.cluster import run_directory
-from evmesh.network.failures import BadInput, Busy
+from evmesh.network.failures import BadInput, Busy, Failure
 from evmesh.node.storage.database import Batch
 from evmesh.node.storage.lmdb_database import LmdbDatabase
 
@@ -57,6 +57,11 @@ def test_nothing_is_written_over(saved):
         snapshot.save(run, file)
     with pytest.raises(Busy, match="first exists already"):
         snapshot.load(file, "first", 0, 0)
+
+
+def test_a_missing_folder_is_named(saved, tmp_path):
+    with pytest.raises(Failure, match=r"cannot write .*none.file: No such file"):
+        snapshot.save(saved[0], tmp_path / "none" / "file")
 
 
 def archive(path, members):
