@@ -24,9 +24,10 @@ def main(arguments: Sequence[str] | None = None) -> None:
     interrupts.raise_exceptions()
     try:
         code = program.run(words)
-    except KeyboardInterrupt:  # a second Ctrl-C, during the handling of the first
+        interrupts.end_at_once()
+    except KeyboardInterrupt:  # a second Ctrl-C, during the handling of the first or right after it
         code = interrupts.EXIT_CODE
-    interrupts.end_at_once()
+        interrupts.end_at_once()
     # After a Ctrl-C inside exec, which dataclasses use, "python -m" ends by the signal and drops the exit code, even if
     # the exception was handled. The next exec makes it forget that.
     exec("")

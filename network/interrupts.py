@@ -13,8 +13,14 @@ import os
 import signal
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from types import FrameType
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import TypeVar
+
+    Result = TypeVar("Result")
 
 EXIT_CODE = 130
 ECHO_SECONDS = 0.2
@@ -105,6 +111,39 @@ class BeforeTermination:
             os._exit(128 + number)  # Linux ignores that signal for PID 1, as in a container
 
 
+class _EchoFilter:
+    """A signal handler that calls another one, but drops further signals within ECHO_SECONDS."""
+
+    def __init__(self, handler: Callable[[int, FrameType | None], object]) -> None:
+        self._handler = handler
+        self.quiet_until = 0.0
+
+    def __call__(self, number: int, frame: FrameType | None) -> None:
+        if time.monotonic() >= self.quiet_until:
+            self.quiet_until = time.monotonic() + ECHO_SECONDS
+            self._handler(number, frame)
+
+
+async def without_echo(work: Awaitable[Result]) -> Result:
+    """Await the main work of ``asyncio.run``, and drop the echo of a Ctrl-C.
+
+    The first Ctrl-C cancels the work. A second one raises inside the event loop, which can then wait for ever.
+    """
+    handler = signal.getsignal(signal.SIGINT)
+    if not callable(handler):  # Ctrl-C is ignored
+        return await work
+    filtered = _EchoFilter(handler)
+    try:
+        signal.signal(signal.SIGINT, filtered)
+    except ValueError:  # only the main thread gets signals
+        return await work
+    try:
+        return await work
+    finally:
+        if not filtered.quiet_until:  # otherwise the echo may still come
+            signal.signal(signal.SIGINT, handler)
+
+
 class RunningNodes:
     """A block in which Ctrl-C raises KeyboardInterrupt, and SIGTERM and SIGHUP raise Terminated.
 
@@ -113,19 +152,17 @@ class RunningNodes:
     """
 
     def __enter__(self) -> None:
-        self._quiet_until = 0.0
+        self._handler = _EchoFilter(self._raise)
         heard = [number for number in (signal.SIGINT, signal.SIGHUP) if signal.getsignal(number) != signal.SIG_IGN]
-        self._before = {number: signal.signal(number, self._raise) for number in (*heard, signal.SIGTERM)}
+        self._before = {number: signal.signal(number, self._handler) for number in (*heard, signal.SIGTERM)}
 
     def __exit__(self, *problem: object) -> None:
         for number, handler in self._before.items():
-            if signal.getsignal(number) == self._raise:
+            if signal.getsignal(number) is self._handler:
                 signal.signal(number, handler)
 
     def _raise(self, number: int, frame: FrameType | None) -> None:
-        if time.monotonic() >= self._quiet_until:
-            self._quiet_until = time.monotonic() + ECHO_SECONDS
-            raise KeyboardInterrupt if number == signal.SIGINT else Terminated
+        raise KeyboardInterrupt if number == signal.SIGINT else Terminated
 
 
 class Unwrapped:

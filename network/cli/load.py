@@ -21,6 +21,7 @@ from evmesh.network.cluster.plan_player import Step, play
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import BadInput, Disagreement, Failure, TimedOut
 from evmesh.network.faults.vocabulary import Plan, read_plan
+from evmesh.network.interrupts import without_echo
 from evmesh.network.load.generator import Pace, Target
 from evmesh.network.load.plot import Mark, plot
 from evmesh.network.load.report import Latency, Report
@@ -92,7 +93,7 @@ def load(
         raise Failure(f"none of {node_names} is running", "evmesh restart NODE starts one")
     entries = [node for node in network.nodes if node.name in chosen_nodes]
     clients = [NodeClient(node.url, node.name) for node in entries]
-    out.progress(f"{senders} senders have ether, and the contracts are deployed")
+    out.progress(f"giving ether to {senders} senders, and deploying the contracts")
     stage = Stage(clients, funded_accounts(network), network.chain_id, _sender_seed(network.mnemonic, seed))
     accounts = stage.senders(senders)
     draws = [(kind, stage.draw(kind, accounts)) for kind in chosen]
@@ -110,7 +111,8 @@ def load(
         def show_count(what: str, count: int) -> None:
             bar.at(count, "sent" if what == "sent" else "final")
 
-        report = asyncio.run(carry_out(targets, accounts, draws, network.chain_id, pace, settle_seconds, show_count))
+        work = carry_out(targets, accounts, draws, network.chain_id, pace, settle_seconds, show_count)
+        report = asyncio.run(without_echo(work))
     try:
         plan_failed = [str(step) for step in playing.result()]
     except Failure as failure:  # the load went on without faults

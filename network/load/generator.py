@@ -148,17 +148,21 @@ class Generator:
             self._nonces[index] = int(answer, 16)
         self.began = time.monotonic() + 0.05
         under_way: dict[asyncio.Task[None], None] = {}
-        for index in range(self._pace.count):
-            due = self.began + index / self._pace.per_second
-            if (wait := due - time.monotonic()) > 0:
-                await asyncio.sleep(wait)
-            shot, raw = self._next(index, due)
-            task = asyncio.create_task(self._send(shot, raw))
-            under_way[task] = None
-            task.add_done_callback(lambda done: under_way.pop(done, None))
-            report(index + 1)
-        if under_way:
-            await asyncio.gather(*list(under_way))
+        try:
+            for index in range(self._pace.count):
+                due = self.began + index / self._pace.per_second
+                if (wait := due - time.monotonic()) > 0:
+                    await asyncio.sleep(wait)
+                shot, raw = self._next(index, due)
+                task = asyncio.create_task(self._send(shot, raw))
+                under_way[task] = None
+                task.add_done_callback(lambda done: under_way.pop(done, None))
+                report(index + 1)
+            await asyncio.gather(*under_way)
+        finally:  # after Ctrl-C the session closes, and no request may use it then
+            for task in under_way:
+                task.cancel()
+            await asyncio.gather(*under_way, return_exceptions=True)
 
     def _next(self, index: int, due: float) -> tuple[Shot, bytes]:
         kind, draw = self._draws[index % len(self._draws)]

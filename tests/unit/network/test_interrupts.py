@@ -71,10 +71,48 @@ def command(*words, **options):
 evmesh.main = command
 main([])
 """
-SAID = {LOADING: "cleaned\n", WORKERS: "", DESTRUCTOR: "", ECHO: "", IN_A_CLASS: ""}
+AGAIN_AT_THE_END = """
+import signal, sys
+from evmesh.network import interrupts
+from evmesh.network.__main__ import main
+from evmesh.network.cli.group import evmesh
+def again(frame, event, value):
+    if frame.f_code is interrupts.end_at_once.__code__:
+        signal.raise_signal(signal.SIGINT)
+def command(*words, **options):
+    print("here", flush=True)
+    sys.settrace(again)
+    signal.raise_signal(signal.SIGINT)
+evmesh.main = command
+main([])
+"""
+ECHO_IN_A_LOOP = """
+import asyncio, signal, sys
+from evmesh.network import interrupts
+interrupts.ECHO_SECONDS = 60
+interrupts.raise_exceptions()
+asyncio.run(interrupts.without_echo(asyncio.sleep(0)))
+assert signal.getsignal(signal.SIGINT) is signal.default_int_handler
+async def work():
+    print("here", flush=True)
+    signal.raise_signal(signal.SIGINT)
+    signal.raise_signal(signal.SIGINT)
+    try:
+        await asyncio.sleep(60)
+    except asyncio.CancelledError:
+        print("cancelled")
+        raise
+try:
+    asyncio.run(interrupts.without_echo(work()))
+except KeyboardInterrupt:
+    sys.exit(130)
+"""
+SAID = {LOADING: "cleaned\n", WORKERS: "", DESTRUCTOR: "", ECHO: "", IN_A_CLASS: "", AGAIN_AT_THE_END: ""}
+SAID[ECHO_IN_A_LOOP] = "cancelled\n"
+NAMES = ["loading", "workers", "destructor", "echo", "class", "again", "loop"]
 
 
-@pytest.mark.parametrize(("program", "said"), SAID.items(), ids=["loading", "workers", "destructor", "echo", "class"])
+@pytest.mark.parametrize(("program", "said"), SAID.items(), ids=NAMES)
 def test_ctrl_c(tmp_path, program, said):
     file = tmp_path / "program.py"  # a spawned process imports the program again
     file.write_text(program)
@@ -86,7 +124,7 @@ def test_ctrl_c(tmp_path, program, said):
         start_new_session=True,
         preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
     )
-    assert process.stdout.readline() == "here\n"
+    assert b"".join(os.read(process.stdout.fileno(), 1) for _ in range(5)) == b"here\n"  # readline would take more
     if program in (LOADING, WORKERS):
         os.killpg(process.pid, signal.SIGINT)
     out, errors = process.communicate()  # it ends when the last process has closed the pipes

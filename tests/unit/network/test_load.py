@@ -150,6 +150,25 @@ async def test_a_transaction_may_be_refused_while_others_are_sent_again():
     assert (first.resent, second.refusal) == (1, "already known")
 
 
+async def test_a_cancelled_load_leaves_no_request_behind():
+    came, ended = asyncio.Event(), asyncio.Event()
+
+    async def answer(method, params):
+        came.set()
+        await ended.wait()
+        return "0x00"
+
+    async with StandIn(answer).serve() as client:
+        generator = Generator([client], SENDERS[:1], [("transfers", transfers())], 1337, Pace(1, 1000))
+        sending = asyncio.create_task(generator.run())
+        await came.wait()
+        sending.cancel()
+        await asyncio.wait([sending])
+        left = [task for task in asyncio.all_tasks() if task.get_coro().__qualname__ == "Generator._send"]
+        ended.set()
+    assert left == []
+
+
 def test_a_watch_sees_blocks_replaced_and_final():
     def block(number, name, parent, *transactions):
         return {
