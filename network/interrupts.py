@@ -13,11 +13,12 @@ import os
 import signal
 import sys
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable, Coroutine
 from types import FrameType
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from asyncio import Runner
     from typing import TypeVar
 
     Result = TypeVar("Result")
@@ -50,10 +51,10 @@ def end_at_once(first: Callable[[], object] = lambda: None) -> None:
 
 
 def raise_exceptions() -> None:
-    """From now on, Ctrl-C raises KeyboardInterrupt, unless it is ignored."""
+    """From now on, Ctrl-C raises KeyboardInterrupt, unless it is ignored. Its echo does not stop the clean-up."""
     sys.unraisablehook = _not_lost
     if signal.getsignal(signal.SIGINT) != signal.SIG_IGN:
-        signal.signal(signal.SIGINT, signal.default_int_handler)
+        signal.signal(signal.SIGINT, _EchoFilter(signal.default_int_handler))
 
 
 class Loading:
@@ -115,33 +116,40 @@ class _EchoFilter:
     """A signal handler that calls another one, but drops further signals within ECHO_SECONDS."""
 
     def __init__(self, handler: Callable[[int, FrameType | None], object]) -> None:
-        self._handler = handler
-        self.quiet_until = 0.0
+        self.handler = handler
+        self.thread = _thread.get_ident()
+        self._quiet_until = 0.0
 
     def __call__(self, number: int, frame: FrameType | None) -> None:
-        if time.monotonic() >= self.quiet_until:
-            self.quiet_until = time.monotonic() + ECHO_SECONDS
-            self._handler(number, frame)
+        if time.monotonic() >= self._quiet_until:
+            self._quiet_until = time.monotonic() + ECHO_SECONDS
+            self.handler(number, frame)
 
 
-async def without_echo(work: Awaitable[Result]) -> Result:
-    """Await the main work of ``asyncio.run``, and drop the echo of a Ctrl-C.
+def run(runner: Runner, work: Coroutine[object, object, Result]) -> Result:
+    """Run ``work`` to its end. Ctrl-C cancels it and raises afterwards; another Ctrl-C raises at once.
 
-    The first Ctrl-C cancels the work. A second one raises inside the event loop, which can then wait for ever.
+    An exception inside an event loop can make it wait for ever. asyncio prevents that only for Python's own handler.
     """
-    handler = signal.getsignal(signal.SIGINT)
-    if not callable(handler):  # Ctrl-C is ignored
-        return await work
-    filtered = _EchoFilter(handler)
+    filtered = signal.getsignal(signal.SIGINT)
+    if not isinstance(filtered, _EchoFilter) or filtered.thread != _thread.get_ident():
+        return runner.run(work)
+    loop = runner.get_loop()
+    task = loop.create_task(work)
+    raising, heard = filtered.handler, 0
+
+    def cancel(number: int, frame: FrameType | None) -> None:
+        nonlocal heard
+        filtered.handler, heard = raising, number
+        loop.call_soon_threadsafe(task.cancel)
+
+    filtered.handler = cancel
     try:
-        signal.signal(signal.SIGINT, filtered)
-    except ValueError:  # only the main thread gets signals
-        return await work
-    try:
-        return await work
+        return loop.run_until_complete(task)
     finally:
-        if not filtered.quiet_until:  # otherwise the echo may still come
-            signal.signal(signal.SIGINT, handler)
+        filtered.handler = raising
+        if heard:
+            raising(heard, None)
 
 
 class RunningNodes:

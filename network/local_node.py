@@ -8,6 +8,7 @@ from typing import Any, Final
 
 import orjson
 
+from evmesh.network import interrupts
 from evmesh.network.client import RpcError
 from evmesh.network.cluster.run_directory import REMOTE_FOLDER
 from evmesh.network.failures import Busy, Failure
@@ -68,7 +69,7 @@ class LocalNode:
         body = orjson.dumps(
             {"jsonrpc": "2.0", "id": 1, "method": method, "params": [_plain(parameter) for parameter in parameters]}
         )
-        answer = orjson.loads(self._runner.run(self._server.rpc.dispatcher.call(body)))
+        answer = orjson.loads(self.run(self._server.rpc.dispatcher.call(body)))
         if "error" in answer:
             error = answer["error"]
             raise RpcError(method, int(error["code"]), str(error["message"]), error.get("data"))
@@ -76,11 +77,11 @@ class LocalNode:
 
     def run(self, coroutine: Any) -> Any:
         """Run a coroutine that uses the chain to its end."""
-        return self._runner.run(coroutine)
+        return interrupts.run(self._runner, coroutine)
 
     def close(self) -> None:
         """Close the database. Does nothing if it is closed."""
-        self._runner.run(self._server.stop())
+        self.run(self._server.stop())
         self._runner.close()
 
 

@@ -15,13 +15,13 @@ from typing import Any, Final
 
 import click
 
+from evmesh.network import interrupts
 from evmesh.network.chain_file import Imported, export_blocks, import_blocks, read_blocks, scan
 from evmesh.network.cli.group import json_option
 from evmesh.network.cli.output import Output
 from evmesh.network.cli.progress import Progress, progress
 from evmesh.network.failures import BadInput, Busy, Failure
 from evmesh.network.foreign_genesis import as_mined, read_foreign, signers_of
-from evmesh.network.interrupts import without_echo
 from evmesh.network.user_files import writing
 from evmesh.node.chain.chain import Chain, WrongGenesis
 from evmesh.node.chain.genesis import Genesis, GenesisError, genesis_from_json
@@ -79,7 +79,8 @@ def import_(genesis_file: Path | None, datadir: Path, files: tuple[Path, ...], a
             target.mkdir(parents=True)
             (target / GENESIS_FILE).write_bytes(text)
         with progress("importing blocks", total, quiet=as_json) as bar, _opened(target, genesis) as chain:
-            done = asyncio.run(without_echo(_import_all(chain, files, _counted(bar))))
+            with asyncio.Runner() as runner:
+                done = interrupts.run(runner, _import_all(chain, files, _counted(bar)))
             head = chain.head
         if fresh:
             _move_into_place(target, datadir)

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import click
 
+from evmesh.network import interrupts
 from evmesh.network.cli.group import Number, json_option, network_option
 from evmesh.network.cli.output import Output, seconds
 from evmesh.network.cli.progress import progress
@@ -21,7 +22,6 @@ from evmesh.network.cluster.plan_player import Step, play
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import BadInput, Disagreement, Failure, TimedOut
 from evmesh.network.faults.vocabulary import Plan, read_plan
-from evmesh.network.interrupts import without_echo
 from evmesh.network.load.generator import Pace, Target
 from evmesh.network.load.plot import Mark, plot
 from evmesh.network.load.report import Latency, Report
@@ -112,7 +112,8 @@ def load(
             bar.at(count, "sent" if what == "sent" else "final")
 
         work = carry_out(targets, accounts, draws, network.chain_id, pace, settle_seconds, show_count)
-        report = asyncio.run(without_echo(work))
+        with asyncio.Runner() as runner:
+            report = interrupts.run(runner, work)
     try:
         plan_failed = [str(step) for step in playing.result()]
     except Failure as failure:  # the load went on without faults

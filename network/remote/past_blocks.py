@@ -14,6 +14,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, Final, Self
 
+from evmesh.network import interrupts
 from evmesh.network.failures import BadInput, Failure
 from evmesh.network.fork_source import Source, place_of
 from evmesh.network.remote.answers import WrongAnswer, block_of
@@ -55,11 +56,11 @@ class PastBlocks:
         self._folder = TemporaryDirectory(prefix="evmesh-whatif-")
         try:
             if first is None:
-                first = self._runner.run(find_block(source, None, fork_cache=False))[1].number
+                first = interrupts.run(self._runner, find_block(source, None, fork_cache=False))[1].number
             if first == 0:
                 raise BadInput(f"{self.name} has no block after its genesis block")
-            self._source, self._parent = self._runner.run(
-                find_block(source, first - 1, fork_cache=True, ask_again=True)
+            self._source, self._parent = interrupts.run(
+                self._runner, find_block(source, first - 1, fork_cache=True, ask_again=True)
             )
         except BaseException:
             self._runner.close()
@@ -77,7 +78,7 @@ class PastBlocks:
         return self
 
     def __exit__(self, *error: object) -> None:
-        self._runner.run(self._fetching.close())
+        interrupts.run(self._runner, self._fetching.close())
         self._runner.close()
         self._facts.close()
         self._folder.cleanup()
@@ -89,7 +90,7 @@ class PastBlocks:
                 return self._what_if(*parameters)
             if method == "eth_getCode":
                 return self._code(*parameters)
-            return self._runner.run(self._fetching.ask([(method, list(parameters))]))[0]
+            return interrupts.run(self._runner, self._fetching.ask([(method, list(parameters))]))[0]
         except NotFetched as problem:
             raise Failure(f"the other chain cannot be read: {problem}") from None
 
@@ -114,7 +115,7 @@ class PastBlocks:
         }
 
     def _block(self, number: int) -> Block:
-        answer = self._runner.run(self._fetching.ask([("eth_getBlockByNumber", [hex(number), True])]))[0]
+        answer = interrupts.run(self._runner, self._fetching.ask([("eth_getBlockByNumber", [hex(number), True])]))[0]
         try:
             block = block_of(answer, self._source.chain_id)
         except WrongAnswer as wrong:
@@ -147,7 +148,7 @@ class PastBlocks:
         """The fact, which is fetched if it is missing; None for an unknown code. Raises NotFetched."""
         value = self._facts.get(key)
         if value is None and len(key) != len(EMPTY_TRIE_ROOT):
-            self._runner.run(self.fetch((key,)))
+            interrupts.run(self._runner, self.fetch((key,)))
             value = self._facts.get(key)
         return value
 
@@ -166,7 +167,7 @@ class PastBlocks:
                 except NotHere as lacking:
                     missing.update(dict.fromkeys(lacking.facts))
                     still.append(tx)
-            self._runner.run(self.fetch(tuple(missing)))
+            interrupts.run(self._runner, self.fetch(tuple(missing)))
             waiting = still
 
     def _execute(self, replay: Replay) -> StateDiff:

@@ -58,6 +58,7 @@ FEW_GUESTS = {
 
 LAZY_IMPORTS: dict[tuple[str, str], str] = {
     # (module, imported package): why it does not stand at the top
+    ("network.interrupts", "asyncio"): "only mypy needs it",
     ("network.interrupts", "typing"): "only mypy needs it, and Ctrl-C is not handled until this module has loaded",
     ("node.crypto.hashes", "tiny_keccak"): "the one backend switch: the fast Keccak where it is installed",
     ("node.crypto.hashes", "Crypto.Hash"): "the one backend switch: the Keccak that is always there",

@@ -84,6 +84,23 @@ def command(*words, **options):
     sys.settrace(again)
     signal.raise_signal(signal.SIGINT)
 evmesh.main = command
+interrupts.ECHO_SECONDS = 0
+main([])
+"""
+ECHO_IN_A_COMMAND = """
+import signal
+from evmesh.network import interrupts
+from evmesh.network.__main__ import main
+from evmesh.network.cli.group import evmesh
+def command(*words, **options):
+    print("here", flush=True)
+    try:
+        signal.raise_signal(signal.SIGINT)
+    finally:
+        signal.raise_signal(signal.SIGINT)
+        print("cleaned")
+evmesh.main = command
+interrupts.ECHO_SECONDS = 60
 main([])
 """
 ECHO_IN_A_LOOP = """
@@ -91,8 +108,6 @@ import asyncio, signal, sys
 from evmesh.network import interrupts
 interrupts.ECHO_SECONDS = 60
 interrupts.raise_exceptions()
-asyncio.run(interrupts.without_echo(asyncio.sleep(0)))
-assert signal.getsignal(signal.SIGINT) is signal.default_int_handler
 async def work():
     print("here", flush=True)
     signal.raise_signal(signal.SIGINT)
@@ -103,13 +118,43 @@ async def work():
         print("cancelled")
         raise
 try:
-    asyncio.run(interrupts.without_echo(work()))
+    with asyncio.Runner() as runner:
+        interrupts.run(runner, work())
 except KeyboardInterrupt:
     sys.exit(130)
 """
+AGAIN_IN_A_LOOP = ECHO_IN_A_LOOP.replace("ECHO_SECONDS = 60", "ECHO_SECONDS = 0")
+AROUND_A_LOOP = """
+import asyncio, signal, sys
+from evmesh.network import interrupts
+interrupts.ECHO_SECONDS = 0
+interrupts.raise_exceptions()
+async def too_late_to_cancel():
+    signal.raise_signal(signal.SIGINT)
+with asyncio.Runner() as runner:
+    try:
+        interrupts.run(runner, too_late_to_cancel())
+    except KeyboardInterrupt:
+        print(interrupts.run(runner, asyncio.sleep(0, "here")), flush=True)
+    try:
+        signal.raise_signal(signal.SIGINT)
+    except KeyboardInterrupt:
+        sys.exit(130)
+"""
 SAID = {LOADING: "cleaned\n", WORKERS: "", DESTRUCTOR: "", ECHO: "", IN_A_CLASS: "", AGAIN_AT_THE_END: ""}
-SAID[ECHO_IN_A_LOOP] = "cancelled\n"
-NAMES = ["loading", "workers", "destructor", "echo", "class", "again", "loop"]
+SAID |= {ECHO_IN_A_COMMAND: "cleaned\n", ECHO_IN_A_LOOP: "cancelled\n", AGAIN_IN_A_LOOP: "", AROUND_A_LOOP: ""}
+NAMES = [
+    "loading",
+    "workers",
+    "destructor",
+    "echo",
+    "class",
+    "again",
+    "command",
+    "loop",
+    "again in a loop",
+    "around a loop",
+]
 
 
 @pytest.mark.parametrize(("program", "said"), SAID.items(), ids=NAMES)
