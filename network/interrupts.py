@@ -51,7 +51,7 @@ def end_at_once(first: Callable[[], object] = lambda: None) -> None:
 
 
 def raise_exceptions() -> None:
-    """From now on, Ctrl-C raises KeyboardInterrupt, unless it is ignored. Its echo does not stop the clean-up."""
+    """From now on, Ctrl-C raises KeyboardInterrupt, unless it is ignored. A repeat within ECHO_SECONDS is dropped."""
     sys.unraisablehook = _not_lost
     if signal.getsignal(signal.SIGINT) != signal.SIG_IGN:
         signal.signal(signal.SIGINT, _EchoFilter(signal.default_int_handler))
@@ -127,20 +127,21 @@ class _EchoFilter:
 
 
 def run(runner: Runner, work: Coroutine[object, object, Result]) -> Result:
-    """Run ``work`` to its end. Ctrl-C cancels it and raises afterwards; another Ctrl-C raises at once.
+    """Run ``work`` to its end. Ctrl-C cancels it, and raises when it has ended. A later Ctrl-C raises at once.
 
-    An exception inside an event loop can make it wait for ever. asyncio prevents that only for Python's own handler.
+    A handler that raises inside an event loop can make the loop wait for ever. ``Runner.run`` cancels instead, but only
+    while Python's default handler is installed, and commands replace that one.
     """
     filtered = signal.getsignal(signal.SIGINT)
     if not isinstance(filtered, _EchoFilter) or filtered.thread != _thread.get_ident():
         return runner.run(work)
     loop = runner.get_loop()
     task = loop.create_task(work)
-    raising, heard = filtered.handler, 0
+    raising, received = filtered.handler, 0
 
     def cancel(number: int, frame: FrameType | None) -> None:
-        nonlocal heard
-        filtered.handler, heard = raising, number
+        nonlocal received
+        filtered.handler, received = raising, number
         loop.call_soon_threadsafe(task.cancel)
 
     filtered.handler = cancel
@@ -148,8 +149,8 @@ def run(runner: Runner, work: Coroutine[object, object, Result]) -> Result:
         return loop.run_until_complete(task)
     finally:
         filtered.handler = raising
-        if heard:
-            raising(heard, None)
+        if received:
+            raising(received, None)
 
 
 class RunningNodes:

@@ -111,7 +111,7 @@ def read_toml(path: Path, bytes_max: int) -> dict[str, Any]:
 @contextmanager
 def writing(path: Path) -> Iterator[BinaryIO]:
     """Write a file, which appears when it is whole. It keeps its mode, and a link to it stays. Raises OSError."""
-    if path.exists() and not path.is_file():  # a pipe or a device: root could replace even /dev/null
+    if path.exists() and not path.is_file():  # write into a pipe or a device, because a rename would replace it
         with path.open("wb") as file:
             yield file
         return

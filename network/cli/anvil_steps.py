@@ -78,7 +78,7 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
             clients += clients_of(directory.network())
             stay(server, directory, False, out, prepare, finish, kept=False, console=not flags["disable_console_log"])
         except Failure as failure:
-            keep_files |= str(directory.path) in failure.hint  # it sends users to the logs
+            keep_files |= str(directory.path) in failure.hint  # the hint points to the logs there
             raise
         finally:
             for client in clients:

@@ -124,7 +124,7 @@ def evmesh() -> None:
 
 
 class Number(click.FloatRange):
-    """A float in a range. Click lets "nan" through, and "inf" is more seconds than the system can wait."""
+    """A float in a range. Unlike click's type, it refuses "nan" and turns "inf" into a time that can be waited for."""
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
         """The number, and at most a billion."""
