@@ -5,12 +5,11 @@ The network's first block is the child of the pinned one. So all earlier blocks 
 
 from __future__ import annotations
 
-import asyncio
 import hashlib
 import json
 import shutil
 from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
@@ -25,6 +24,7 @@ from evmesh.network.remote.answers import WrongAnswer, calls_for, header_of, rea
 from evmesh.network.remote.endpoint import Endpoint, RemoteFailed
 from evmesh.network.remote.fetching import Fetching, NotFetched
 from evmesh.network.remote.known_networks import hardfork_of
+from evmesh.network.remote.loop_thread import LoopThread
 from evmesh.node.chain.pinned_facts import FACTS_FOLDER
 from evmesh.node.crypto.hashes import EMPTY_TRIE_ROOT
 from evmesh.node.execution.fees import base_fee
@@ -56,9 +56,8 @@ def pin(manifest: Manifest, folder: Path, accounts: Sequence[Address], report: C
     """Select the block and write ``folder``. Raises BadInput, Failure."""
     folder.mkdir(mode=0o700, exist_ok=True)
     shutil.rmtree(folder / FACTS_FOLDER, ignore_errors=True)  # of an earlier attempt, with another block
-    # in a thread, because the caller may be in an event loop
-    with ThreadPoolExecutor(1) as thread:
-        return thread.submit(lambda: asyncio.run(_pin(manifest, folder, accounts, report))).result()
+    with closing(LoopThread()) as loop:
+        return loop.run(_pin(manifest, folder, accounts, report))
 
 
 async def _pin(

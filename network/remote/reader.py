@@ -5,10 +5,8 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 from collections.abc import Iterable, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, Final
@@ -20,6 +18,7 @@ from evmesh.network.manifest import Manifest
 from evmesh.network.recorded_state import RecordedState
 from evmesh.network.remote.answers import Facts
 from evmesh.network.remote.fetching import Fetching, NotFetched
+from evmesh.network.remote.loop_thread import LoopThread
 from evmesh.network.remote.pinning import find_block, pin
 from evmesh.node.chain.pinned_facts import FACTS_FOLDER, call_fact
 from evmesh.node.storage.shared_database import SharedDatabase
@@ -37,7 +36,7 @@ class StateReader:
         Raises BadInput, Failure.
         """
         self._folder = TemporaryDirectory(prefix="evmesh-state-")
-        self._thread = ThreadPoolExecutor(1)
+        self._loop = LoopThread()
         try:
             if recorded is not None:
                 settings = self._unpack(recorded)
@@ -52,25 +51,23 @@ class StateReader:
             addresses = [account.address for account in accounts]
             self.pinned = pin(manifest, remote, addresses, lambda note: None)
             self._facts = SharedDatabase(remote / FACTS_FOLDER, writable=True)
-            self._runner = asyncio.Runner()
             self._fetching = Fetching(self.pinned.source, self._facts)
         except BaseException:
-            self._thread.shutdown()
+            self._loop.close()
             self._folder.cleanup()
             raise
 
     def close(self) -> None:
         """Close the connections and files."""
-        self._thread.submit(self._runner.run, self._fetching.close()).result()
-        self._thread.submit(self._runner.close).result()
-        self._thread.shutdown()
+        self._loop.run(self._fetching.close())
+        self._loop.close()
         self._facts.close()
         self._folder.cleanup()
 
     def read(self, facts: Iterable[bytes]) -> Facts:
         """These facts as nodes read them, each account with its code. Raises Failure."""
         try:
-            return self._thread.submit(self._runner.run, self._fetching.read(list(facts))).result()
+            return self._loop.run(self._fetching.read(list(facts)))
         except NotFetched as problem:
             raise Failure(f"state of the other chain cannot be read: {problem}") from None
 
@@ -97,6 +94,6 @@ class StateReader:
             (folder / f"block-{number}.json").write_text(json.dumps(recorded["block"]), "utf-8")
         except (ValueError, KeyError, TypeError, AttributeError) as error:
             raise BadInput(f"the state of the other chain cannot be read: {type(error).__name__} {error}") from None
-        source, _ = self._thread.submit(asyncio.run, find_block(Source(()), number, folder)).result()
+        source, _ = self._loop.run(find_block(Source(()), number, folder))
         SharedDatabase(Path(source.cache), writable=True).add(facts)
         return {"fork_cache": str(folder), "fork_block_number": number}
