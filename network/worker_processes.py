@@ -1,9 +1,14 @@
-"""Processes for parallel work. They ignore Ctrl-C; their parent process handles it and ends them."""
+"""Processes for parallel work. They ignore Ctrl-C; their parent process handles it and ends them.
+
+They also end if their parent process is killed.
+"""
 
 from __future__ import annotations
 
 import multiprocessing
+import os
 import signal
+import threading
 from collections.abc import Callable
 from concurrent.futures import Future, ProcessPoolExecutor
 from typing import ParamSpec, Self, TypeVar
@@ -17,7 +22,7 @@ class WorkerProcesses:
 
     def __init__(self, count: int, method: str | None = None) -> None:
         """``method``: how to start the processes, if not in the default way of the system."""
-        self._pool = ProcessPoolExecutor(count, mp_context=multiprocessing.get_context(method))
+        self._pool = ProcessPoolExecutor(count, multiprocessing.get_context(method), _follow_parent)
 
     def submit(self, function: Callable[P, T], *words: P.args, **named: P.kwargs) -> Future[T]:
         """Call a function of a module in one of the processes."""
@@ -36,3 +41,15 @@ class WorkerProcesses:
             for process in multiprocessing.active_children():
                 process.kill()
         self._pool.shutdown(cancel_futures=kind is not None)
+
+
+def _follow_parent() -> None:
+    """End this worker when its parent ends. It would otherwise wait for more work for ever."""
+
+    def wait() -> None:
+        parent = multiprocessing.parent_process()
+        assert parent is not None, "only workers call this"
+        parent.join()
+        os._exit(1)
+
+    threading.Thread(target=wait, name="parent", daemon=True).start()
