@@ -1,8 +1,8 @@
 """Ctrl-C: a command always ends with a message and exit code 130, and never with a traceback.
 
 Normally Ctrl-C raises KeyboardInterrupt, so that the code can clean up. While modules are imported, and while Python
-ends, an exception would be printed as a traceback. So then the process ends at once. A command that runs a network
-also cleans up after SIGTERM and SIGHUP.
+ends, an exception would be printed as a traceback. So then the process ends at once. A command that runs a network,
+or that has something to undo, also cleans up after SIGTERM and SIGHUP.
 """
 
 from __future__ import annotations
@@ -32,6 +32,10 @@ class Terminated(BaseException):
     """The process has received SIGTERM or SIGHUP."""
 
 
+class _TerminatedLikeCtrlC(Terminated, KeyboardInterrupt):
+    """Event loops pass a KeyboardInterrupt on. They would swallow a plain Terminated."""
+
+
 EXCEPTIONS = (KeyboardInterrupt, Terminated)
 
 
@@ -54,7 +58,11 @@ def raise_exceptions() -> None:
     """From now on, Ctrl-C raises KeyboardInterrupt, unless it is ignored. A repeat within ECHO_SECONDS is dropped."""
     sys.unraisablehook = _not_lost
     if signal.getsignal(signal.SIGINT) != signal.SIG_IGN:
-        signal.signal(signal.SIGINT, _EchoFilter(signal.default_int_handler))
+        signal.signal(signal.SIGINT, _EchoFilter(_interrupt))
+
+
+def _interrupt(number: int, frame: FrameType | None) -> None:
+    raise KeyboardInterrupt if number == signal.SIGINT else _TerminatedLikeCtrlC
 
 
 class Loading:
@@ -87,29 +95,57 @@ class BeforeTermination:
         self._first = first
 
     def __enter__(self) -> None:
-        self._taken = [
-            number for number in (signal.SIGTERM, signal.SIGHUP) if signal.getsignal(number) == signal.SIG_DFL
-        ]
-        try:
-            self._handle(self._end)
-        except ValueError:  # only the main thread gets signals
-            self._taken = []
+        self._taken = _unhandled_terminations()
+        _handle(self._taken, self._end)
 
     def __exit__(self, *problem: object) -> None:
-        self._handle(signal.SIG_DFL)
-
-    def _handle(self, handler: Callable[[int, FrameType | None], None] | signal.Handlers) -> None:
-        for number in self._taken:
-            signal.signal(number, handler)
+        _handle(self._taken, signal.SIG_DFL)
 
     def _end(self, number: int, frame: FrameType | None) -> None:
-        self._handle(signal.SIG_IGN)
+        _handle(self._taken, signal.SIG_IGN)
         try:
             self._first()
         finally:
-            self._handle(signal.SIG_DFL)
-            signal.raise_signal(number)
-            os._exit(128 + number)  # Linux ignores that signal for PID 1, as in a container
+            _end_by(number)
+
+
+class CleanTermination:
+    """A block of a command in which SIGTERM and SIGHUP act like Ctrl-C. After the block the signal ends the process.
+
+    If the program already handles or ignores one of these signals, that stays so.
+    """
+
+    def __enter__(self) -> None:
+        ctrl_c = signal.getsignal(signal.SIGINT)  # a shell's background jobs ignore it
+        self._filter = ctrl_c if isinstance(ctrl_c, _EchoFilter) else _EchoFilter(_interrupt)
+        self._taken = _unhandled_terminations()
+        _handle(self._taken, self._filter)
+
+    def __exit__(self, *problem: object) -> None:
+        _handle(self._taken, signal.SIG_DFL)
+        if self._filter.received in self._taken:
+            _end_by(self._filter.received)
+
+
+def _unhandled_terminations() -> list[int]:
+    """Those of SIGTERM and SIGHUP that would end the process, and that this thread can handle."""
+    numbers: list[int] = [n for n in (signal.SIGTERM, signal.SIGHUP) if signal.getsignal(n) == signal.SIG_DFL]
+    try:
+        _handle(numbers, signal.SIG_DFL)
+    except ValueError:  # only the main thread gets signals
+        return []
+    return numbers
+
+
+def _handle(numbers: list[int], handler: Callable[[int, FrameType | None], None] | signal.Handlers) -> None:
+    for number in numbers:
+        signal.signal(number, handler)
+
+
+def _end_by(number: int) -> None:
+    signal.signal(number, signal.SIG_DFL)
+    signal.raise_signal(number)
+    os._exit(128 + number)  # Linux ignores that signal for PID 1, as in a container
 
 
 class _EchoFilter:
@@ -118,11 +154,14 @@ class _EchoFilter:
     def __init__(self, handler: Callable[[int, FrameType | None], object]) -> None:
         self.handler = handler
         self.thread = _thread.get_ident()
+        self.received = 0
+        """The last signal that was not dropped."""
         self._quiet_until = 0.0
 
     def __call__(self, number: int, frame: FrameType | None) -> None:
         if time.monotonic() >= self._quiet_until:
             self._quiet_until = time.monotonic() + ECHO_SECONDS
+            self.received = number
             self.handler(number, frame)
 
 
@@ -133,6 +172,8 @@ def run(runner: Runner, work: Coroutine[object, object, Result]) -> Result:
     while Python's default handler is installed, and commands replace that one.
     """
     filtered = signal.getsignal(signal.SIGINT)
+    if filtered == signal.SIG_IGN:
+        filtered = signal.getsignal(signal.SIGTERM)
     if not isinstance(filtered, _EchoFilter) or filtered.thread != _thread.get_ident():
         return runner.run(work)
     loop = runner.get_loop()

@@ -13,7 +13,7 @@ import click
 
 from evmesh.network.cli.completing import network_names
 from evmesh.network.failures import nearest
-from evmesh.network.interrupts import Loading
+from evmesh.network.interrupts import CleanTermination, Loading
 from evmesh.network.patience import patient
 from evmesh.node.version import VERSION
 
@@ -66,6 +66,10 @@ _COMMANDS: Final = {
     "completion": ("setup", "Print the shell's completion script."),
     "version": ("setup", "Print the version."),
 }
+
+_UNDOING: Final = ("export", "import", "inject", "load", "reorg", "replay", "simulate", "snapshot", "whatif")
+"""Commands that must end faults or delete files, also after SIGTERM and SIGHUP. Those that run nodes see to it
+themselves. The others end at once, even in the middle of native code."""
 
 WAITS: Final = ("none", "included", "finalized")
 """How long a command waits for its transaction."""
@@ -121,6 +125,9 @@ def evmesh() -> None:
     evmesh demo --once                         run a token on four nodes, and compare their results
     """
     patient(1)  # report an invalid EVMESH_PATIENCE before anything starts
+    context = click.get_current_context()
+    if context.invoked_subcommand in _UNDOING:
+        context.with_resource(CleanTermination())
 
 
 class Number(click.FloatRange):

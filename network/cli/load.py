@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-from concurrent.futures import ThreadPoolExecutor
+import threading
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
 import click
@@ -104,16 +105,21 @@ def load(
         words = f"{'' if step.begins else 'end of '}{step.action.kind} {','.join(step.action.targets)}"
         marks.append(Mark(step.at_ms / 1000, words))
 
+    stop = threading.Event()
     # the plan of faults runs in another thread during the load
     with progress("load", pace.count, quiet=as_json) as bar, ThreadPoolExecutor(1, "plan") as pool:
-        playing = pool.submit(play, run, faults, False, note_step)
 
         def show_count(what: str, count: int) -> None:
             bar.at(count, "sent" if what == "sent" else "final")
 
-        work = carry_out(targets, accounts, draws, network.chain_id, pace, settle_seconds, show_count)
-        with asyncio.Runner() as runner:
-            report = interrupts.run(runner, work)
+        try:
+            playing = pool.submit(play, run, faults, False, note_step, stop)
+            work = carry_out(targets, accounts, draws, network.chain_id, pace, settle_seconds, show_count)
+            with asyncio.Runner() as runner:
+                report = interrupts.run(runner, work)
+            wait([playing])
+        finally:
+            stop.set()
     try:
         plan_failed = [str(step) for step in playing.result()]
     except Failure as failure:  # the load went on without faults

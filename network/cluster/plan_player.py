@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 import time
 from collections.abc import Callable
 from typing import Final
@@ -37,37 +38,45 @@ def steps_of(plan: Plan) -> list[Step]:
     return sorted(steps, key=lambda step: (step.at_ms, step.begins))
 
 
-def play(run: RunDirectory, plan: Plan, leave: bool, report: Callable[[Step], None]) -> list[Step]:
-    """Run the plan. Returns the steps that failed.
+def play(
+    run: RunDirectory, plan: Plan, leave: bool, report: Callable[[Step], None], stop: threading.Event | None = None
+) -> list[Step]:
+    """Run the plan. Returns the steps that failed. Another thread can interrupt it with ``stop``.
 
     At the end, or after an interruption, ends all remaining faults unless ``leave`` is True. Continues after a step
     that fails. Raises BadPlan if the plan names an unknown node.
     """
     plan.check_names(run.node_names())
+    stop = stop or threading.Event()
     began = time.monotonic()
     going: list[FaultAction] = []
     failed: list[Step] = []
 
-    def do(step: Step) -> None:
+    def do(step: Step) -> Step:
         fault = FaultAction(0, step.action.kind, step.action.targets, step.action.parameters)
         try:
             (fault_hands.begin if step.begins else fault_hands.end)(run, fault)
         except Failure as failure:
             step = Step(step.at_ms, step.begins, step.action, failure.message)
             failed.append(step)
-        report(step)
+        return step
 
     try:
         for step in steps_of(plan):
-            while (left := began + step.at_ms / 1000 - time.monotonic()) > 0:
+            while (left := began + step.at_ms / 1000 - time.monotonic()) > 0 and not stop.is_set():
                 time.sleep(min(left, POLL_SECONDS))
+            if stop.is_set():
+                break
             if step.begins and step.action.what.lasts:
                 going.append(step.action)
-            elif not step.begins:
+            done = do(step)
+            if not step.begins:  # only now, because an interruption can come in the middle of the step
                 going.remove(step.action)
-            do(step)
+            report(done)
     finally:
         if not leave:
-            for action in reversed(going):
-                do(Step(round((time.monotonic() - began) * 1000), False, action))
+            # end all faults first, because a report fails if the terminal is closed
+            ends = [do(Step(round((time.monotonic() - began) * 1000), False, action)) for action in reversed(going)]
+            for step in ends:
+                report(step)
     return failed

@@ -98,10 +98,10 @@ def bring_about(
     cut = FaultAction(0, "partition", tuple(sides[0]), {"others": tuple(sides[1])})
     split = " | ".join(map(braced, sides))
     try:
-        _, board = change_board(run.path, lambda board: board.with_fault(cut, f"partition {split} (reorg)"))
-        companion.apply(run, board)
-        say(f"split: {split}")
         try:
+            _, board = change_board(run.path, lambda board: board.with_fault(cut, f"partition {split} (reorg)"))
+            companion.apply(run, board)
+            say(f"split: {split}")
             deadline = time.monotonic() + patient(depth * SLOTS_PER_BLOCK * network.block_time_ms / 1000 + 30)
             branches = _build(clients, sides, depth, deadline)
         finally:  # heal the network even after an error

@@ -9,7 +9,7 @@ State comes from the other chain when it is read. ``PastBlocks.ask`` answers the
 from __future__ import annotations
 
 import asyncio
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, Final, Self
@@ -78,10 +78,8 @@ class PastBlocks:
         return self
 
     def __exit__(self, *error: object) -> None:
-        interrupts.run(self._runner, self._fetching.close())
-        self._runner.close()
-        self._facts.close()
-        self._folder.cleanup()
+        with self._folder, closing(self._facts), self._runner:  # also if Ctrl-C comes only now
+            interrupts.run(self._runner, self._fetching.close())
 
     def ask(self, method: str, *parameters: Any) -> Any:
         """A response as from a node. Raises Failure, which names the other chain's node."""

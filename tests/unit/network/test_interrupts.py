@@ -1,11 +1,14 @@
 """Ctrl-C reaches a whole group of processes, as from a terminal: no traceback, exit code 130, nobody left."""
 
 import os
+import select
 import signal
 import subprocess
 import sys
 
 import pytest
+
+from evmesh.network.patience import patient
 
 LOADING = """
 import time
@@ -197,3 +200,53 @@ signal.raise_signal(signal.SIGTERM)
 def test_a_program_that_starts_a_network_keeps_its_signals():
     done = subprocess.run([sys.executable, "-c", OWN_HANDLERS], capture_output=True, text=True)
     assert (done.returncode, done.stdout, done.stderr) == (-signal.SIGTERM, "handled\n", "")
+
+
+TERMINATED_IN_A_LOOP = """
+import asyncio, signal, sys
+from evmesh.network import interrupts
+number = int(sys.argv[1])
+signal.signal(number, signal.SIG_DFL)
+signal.signal(signal.SIGINT, getattr(signal, sys.argv[2]))
+interrupts.ECHO_SECONDS = 60
+interrupts.raise_exceptions()
+async def work():
+    signal.raise_signal(number)
+    signal.raise_signal(number)
+    try:
+        await asyncio.sleep(60)
+    except asyncio.CancelledError:
+        print("cancelled", flush=True)
+        raise
+with interrupts.CleanTermination(), asyncio.Runner() as runner:
+    interrupts.run(runner, work())
+"""
+
+
+@pytest.mark.parametrize("ctrl_c", ["SIG_DFL", "SIG_IGN"], ids=["foreground", "background"])
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
+def test_a_command_cleans_up_and_then_ends_by_the_signal(number, ctrl_c):
+    words = [sys.executable, "-c", TERMINATED_IN_A_LOOP, str(int(number)), ctrl_c]
+    done = subprocess.run(words, capture_output=True, text=True)
+    assert (done.returncode, done.stdout, done.stderr) == (-number, "cancelled\n", "")
+
+
+ORPHANS = """
+import os, signal, sys, time
+from evmesh.network.worker_processes import WorkerProcesses
+with WorkerProcesses(2, sys.argv[1]) as pool:
+    pool.submit(time.sleep, 600)
+    pool.submit(os.getpid).result()
+    signal.raise_signal(signal.SIGKILL)
+"""
+
+
+@pytest.mark.parametrize("method", ["fork", "spawn", "forkserver"])
+def test_workers_end_when_their_parent_is_killed(method):
+    process = subprocess.Popen([sys.executable, "-c", ORPHANS, method], stdout=subprocess.PIPE, start_new_session=True)
+    with process:
+        # the pipe ends when the last process has closed it
+        ended, _, _ = select.select([process.stdout], [], [], patient(30))
+        if not ended:
+            os.killpg(process.pid, signal.SIGKILL)
+    assert (process.returncode, bool(ended)) == (-signal.SIGKILL, True)
