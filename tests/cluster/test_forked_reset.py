@@ -19,7 +19,7 @@ def forking(url=None, number=None):
 
 
 @pytest.mark.timeout(300)
-def test_all_nodes_start_again_from_another_block(start_network, tmp_path):
+def test_all_nodes_start_again_from_another_block(start_network, tmp_path, request):
     origin = start_network(nodes=1, consensus="instant", chain_id=CHAIN_ID)
     token = origin.deploy("DemoToken", 1000)
     one, two = (account.address for account in origin.accounts[1:3])
@@ -50,6 +50,7 @@ def test_all_nodes_start_again_from_another_block(start_network, tmp_path):
 
     check(blocks[1], 130)
     index = AccountIndex(tmp_path / "accounts.db", blocks[1] + 1)
+    request.addfinalizer(index.close)
     for step, (block, tokens) in enumerate(((blocks[2], 137), (blocks[0], 100), (blocks[1], 130))):
         sent = net.wait_included(copy.send("transfer", two, 5, sender=1))
         places, _ = index.places(net[0].client, one, None, 10, 10.0)
