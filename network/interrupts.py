@@ -28,15 +28,8 @@ ECHO_SECONDS = 0.2
 """A signal can arrive twice within this time: npm and timeout forward signals that their child also gets itself."""
 
 
-class Terminated(BaseException):
-    """The process has received SIGTERM or SIGHUP."""
-
-
-class _TerminatedLikeCtrlC(Terminated, KeyboardInterrupt):
-    """Event loops pass a KeyboardInterrupt on. They would swallow a plain Terminated."""
-
-
-EXCEPTIONS = (KeyboardInterrupt, Terminated)
+class Terminated(KeyboardInterrupt):
+    """The process has received SIGTERM or SIGHUP. It is a KeyboardInterrupt, because asyncio swallows other errors."""
 
 
 def end_at_once(first: Callable[[], object] = lambda: None) -> None:
@@ -62,7 +55,7 @@ def raise_exceptions() -> None:
 
 
 def _interrupt(number: int, frame: FrameType | None) -> None:
-    raise KeyboardInterrupt if number == signal.SIGINT else _TerminatedLikeCtrlC
+    raise KeyboardInterrupt if number == signal.SIGINT else Terminated
 
 
 class Loading:
@@ -87,8 +80,8 @@ class Loading:
 class BeforeTermination:
     """A block in which SIGTERM and SIGHUP call ``first`` before they end the process.
 
-    The handler raises no exception, because an event loop could swallow it. If the program already handles or ignores
-    one of these signals, that stays so.
+    The handler raises no exception, so the process ends at once. If the program already handles or ignores one of these
+    signals, that stays so.
     """
 
     def __init__(self, first: Callable[[], object]) -> None:
@@ -110,13 +103,13 @@ class BeforeTermination:
 
 
 class CleanTermination:
-    """A block of a command in which SIGTERM and SIGHUP act like Ctrl-C. After the block the signal ends the process.
+    """A block in which SIGTERM and SIGHUP act like Ctrl-C. When the block has cleaned up, the signal ends the process.
 
     If the program already handles or ignores one of these signals, that stays so.
     """
 
     def __enter__(self) -> None:
-        ctrl_c = signal.getsignal(signal.SIGINT)  # a shell's background jobs ignore it
+        ctrl_c = signal.getsignal(signal.SIGINT)  # SIG_IGN in a shell's background job
         self._filter = ctrl_c if isinstance(ctrl_c, _EchoFilter) else _EchoFilter(_interrupt)
         self._taken = _unhandled_terminations()
         _handle(self._taken, self._filter)
@@ -128,7 +121,7 @@ class CleanTermination:
 
 
 def _unhandled_terminations() -> list[int]:
-    """Those of SIGTERM and SIGHUP that would end the process, and that this thread can handle."""
+    """SIGTERM and SIGHUP, except those that the program handles or ignores. Empty outside the main thread."""
     numbers: list[int] = [n for n in (signal.SIGTERM, signal.SIGHUP) if signal.getsignal(n) == signal.SIG_DFL]
     try:
         _handle(numbers, signal.SIG_DFL)
@@ -172,7 +165,7 @@ def run(runner: Runner, work: Coroutine[object, object, Result]) -> Result:
     while Python's default handler is installed, and commands replace that one.
     """
     filtered = signal.getsignal(signal.SIGINT)
-    if filtered == signal.SIG_IGN:
+    if filtered == signal.SIG_IGN:  # CleanTermination may still handle SIGTERM
         filtered = signal.getsignal(signal.SIGTERM)
     if not isinstance(filtered, _EchoFilter) or filtered.thread != _thread.get_ident():
         return runner.run(work)
@@ -202,7 +195,7 @@ class RunningNodes:
     """
 
     def __enter__(self) -> None:
-        self._handler = _EchoFilter(self._raise)
+        self._handler = _EchoFilter(_interrupt)
         heard = [number for number in (signal.SIGINT, signal.SIGHUP) if signal.getsignal(number) != signal.SIG_IGN]
         self._before = {number: signal.signal(number, self._handler) for number in (*heard, signal.SIGTERM)}
 
@@ -210,9 +203,6 @@ class RunningNodes:
         for number, handler in self._before.items():
             if signal.getsignal(number) is self._handler:
                 signal.signal(number, handler)
-
-    def _raise(self, number: int, frame: FrameType | None) -> None:
-        raise KeyboardInterrupt if number == signal.SIGINT else Terminated
 
 
 class Unwrapped:
@@ -227,13 +217,13 @@ class Unwrapped:
     def __exit__(self, kind: object, problem: BaseException | None, trace: object) -> None:
         while isinstance(problem, RuntimeError | ImportError):
             problem = problem.__cause__
-            if isinstance(problem, EXCEPTIONS):
+            if isinstance(problem, KeyboardInterrupt):
                 raise problem from None
 
 
 def _not_lost(problem: sys.UnraisableHookArgs) -> None:
     """Repeat a signal if its exception was raised in a destructor or callback, where Python ignores it."""
-    if issubclass(problem.exc_type, EXCEPTIONS):
+    if issubclass(problem.exc_type, KeyboardInterrupt):
         _thread.start_new_thread(_again, (signal.SIGTERM if problem.exc_type is Terminated else signal.SIGINT,))
     else:
         sys.__unraisablehook__(problem)

@@ -22,7 +22,7 @@ class WorkerProcesses:
 
     def __init__(self, count: int, method: str | None = None) -> None:
         """``method``: how to start the processes, if not in the default way of the system."""
-        self._pool = ProcessPoolExecutor(count, multiprocessing.get_context(method), _follow_parent)
+        self._pool = ProcessPoolExecutor(count, multiprocessing.get_context(method), _end_with_parent)
 
     def submit(self, function: Callable[P, T], *words: P.args, **named: P.kwargs) -> Future[T]:
         """Call a function of a module in one of the processes."""
@@ -43,7 +43,7 @@ class WorkerProcesses:
         self._pool.shutdown(cancel_futures=kind is not None)
 
 
-def _follow_parent() -> None:
+def _end_with_parent() -> None:
     """End this worker when its parent ends. It would otherwise wait for more work for ever."""
 
     def wait() -> None:

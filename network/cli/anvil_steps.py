@@ -63,7 +63,7 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
             if saver is not None:
                 saver.join()  # its older state must not replace the last one
             state_file.save(clients[0], target)
-        except (Failure, OSError, KeyboardInterrupt, interrupts.Terminated) as error:
+        except (Failure, OSError, KeyboardInterrupt) as error:
             keep_files = True
             out.progress(f"warning: the state could not be written to {target}: {str(error) or 'interrupted'}")
             out.progress(f"the network's files are kept; continue with: evmesh up --resume --name {directory.name}")

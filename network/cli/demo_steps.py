@@ -43,7 +43,7 @@ def carry_out(server: WarmServer, values: Mapping[str, object], once: bool, out:
                 supervisor.judge()
                 supervisor.open_page()
             _show(out, network, verdict, once)
-        except interrupts.EXCEPTIONS:
+        except KeyboardInterrupt:
             out.progress("interrupted; stopping the network")
             raise click.exceptions.Exit(EXIT_INTERRUPTED) from None
         finally:

@@ -67,9 +67,12 @@ _COMMANDS: Final = {
     "version": ("setup", "Print the version."),
 }
 
-_UNDOING: Final = ("export", "import", "inject", "load", "reorg", "replay", "simulate", "snapshot", "whatif")
-"""Commands that must end faults or delete files, also after SIGTERM and SIGHUP. Those that run nodes see to it
-themselves. The others end at once, even in the middle of native code."""
+_WITH_CLEAN_UP: Final = ("export", "import", "inject", "load", "reorg", "replay", "simulate", "snapshot", "whatif")
+"""Commands that end their faults or delete their temporary files after SIGTERM and SIGHUP.
+
+``up``, ``anvil`` and ``demo`` handle these signals themselves. All other commands keep the default handler, because a
+Python handler cannot interrupt native code.
+"""
 
 WAITS: Final = ("none", "included", "finalized")
 """How long a command waits for its transaction."""
@@ -126,7 +129,7 @@ def evmesh() -> None:
     """
     patient(1)  # report an invalid EVMESH_PATIENCE before anything starts
     context = click.get_current_context()
-    if context.invoked_subcommand in _UNDOING:
+    if context.invoked_subcommand in _WITH_CLEAN_UP:
         context.with_resource(CleanTermination())
 
 

@@ -29,7 +29,7 @@ def run(words: list[str]) -> int:
         for line in text.getvalue().splitlines():
             say(line, sys.stderr)
         return error.exit_code
-    except (KeyboardInterrupt, interrupts.Terminated, click.Abort):
+    except (KeyboardInterrupt, click.Abort):
         say("interrupted", sys.stderr)
         return EXIT_INTERRUPTED
     except MemoryError:

@@ -70,10 +70,10 @@ def stay(
         try:
             with interrupts.Unwrapped():
                 _start_and_watch(supervisor, server, network, detach, out, before_ready, console)
-        except interrupts.EXCEPTIONS as reason:
+        except KeyboardInterrupt as reason:
             before_stop()
             _stop(supervisor, out, kept)
-            if isinstance(reason, KeyboardInterrupt):
+            if not isinstance(reason, interrupts.Terminated):
                 raise click.exceptions.Exit(EXIT_INTERRUPTED) from None
         except Disagreement:
             supervisor.stop()
@@ -175,7 +175,7 @@ def _stop(supervisor: Supervisor, out: Output, kept: bool) -> None:
         killed = supervisor.stop()
         if killed:
             out.progress(f"{', '.join(killed)} did not stop in time and were killed")
-    except interrupts.EXCEPTIONS:
+    except KeyboardInterrupt:
         signal.signal(signal.SIGINT, signal.SIG_IGN)
         supervisor.kill()
     # everything has ended, so another Ctrl-C must not cause a traceback

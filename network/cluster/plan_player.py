@@ -5,15 +5,12 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable
-from typing import Final
 
 from evmesh.network.cluster import fault_hands
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import Failure
 from evmesh.network.faults.vocabulary import FaultAction, Plan
 from evmesh.node.primitives.frozen import frozen
-
-POLL_SECONDS: Final = 0.05
 
 
 @frozen
@@ -63,14 +60,12 @@ def play(
 
     try:
         for step in steps_of(plan):
-            while (left := began + step.at_ms / 1000 - time.monotonic()) > 0 and not stop.is_set():
-                time.sleep(min(left, POLL_SECONDS))
-            if stop.is_set():
+            if stop.wait(began + step.at_ms / 1000 - time.monotonic()):
                 break
             if step.begins and step.action.what.lasts:
                 going.append(step.action)
             done = do(step)
-            if not step.begins:  # only now, because an interruption can come in the middle of the step
+            if not step.begins:  # after the step, so that the clean-up ends the fault if Ctrl-C cuts the step short
                 going.remove(step.action)
             report(done)
     finally:

@@ -17,16 +17,16 @@ class LoopThread:
     def __init__(self) -> None:
         self._thread = ThreadPoolExecutor(1)
         self._runner = asyncio.Runner()
+        self._loop = self._thread.submit(self._runner.get_loop).result()
 
     def run(self, work: Coroutine[object, object, Result]) -> Result:
         """Wait for the result. Ctrl-C cancels the work, so that ``close`` does not wait for a silent server."""
-        loop = self._thread.submit(self._runner.get_loop).result()
-        task = loop.create_task(work, context=contextvars.Context())
+        task = self._loop.create_task(work, context=contextvars.Context())
         try:
-            return self._thread.submit(loop.run_until_complete, task).result()
+            return self._thread.submit(self._loop.run_until_complete, task).result()
         finally:
             if not task.done():
-                loop.call_soon_threadsafe(task.cancel)
+                self._loop.call_soon_threadsafe(task.cancel)
 
     def close(self) -> None:
         """Wait for cancelled work to end, and end the thread."""

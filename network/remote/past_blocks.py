@@ -78,7 +78,7 @@ class PastBlocks:
         return self
 
     def __exit__(self, *error: object) -> None:
-        with self._folder, closing(self._facts), self._runner:  # also if Ctrl-C comes only now
+        with self._folder, closing(self._facts), self._runner:  # these close even if Ctrl-C cuts this short
             interrupts.run(self._runner, self._fetching.close())
 
     def ask(self, method: str, *parameters: Any) -> Any:

@@ -16,9 +16,9 @@ from evmesh.network.cluster.run_directory import RunDirectory
 SIGNAL_AT_A_FILE = """
 import signal, sys
 from evmesh.network.__main__ import main
-wanted, ending, *words = sys.argv[1:]
+wanted, file, *words = sys.argv[1:]
 def at_event(event, arguments):
-    if event == wanted and ending in str(arguments):
+    if event == wanted and file in str(arguments):
         signal.raise_signal(signal.SIGTERM)
 sys.addaudithook(at_event)
 main(words)
