@@ -13,21 +13,22 @@ V = TypeVar("V")
 class BoundedCache(Generic[K, V]):
     """Keeps the entries that were used last, between half and all of ``entries_max``. Values must not be None.
 
-    If the sizes of entries differ much, ``weigh`` returns for each how many entries it counts as. A single entry is
-    kept, however large.
+    If the sizes of entries differ much, ``weigh`` returns for each how many entries it counts as. The newest entry is
+    kept, however large. Older ones are dropped if the sum would exceed ``entries_max``.
 
     The cache has two generations. When the young one is full, the old one is dropped; a hit in the old one moves the
     entry to the young one. Each step is a single dict operation, so threads can share a cache. At worst it drops an
     entry too early.
     """
 
-    __slots__ = ("_half", "_old", "_weigh", "_weight", "_young")
+    __slots__ = ("_half", "_old", "_old_weight", "_weigh", "_weight", "_young")
 
     def __init__(self, entries_max: int, weigh: Callable[[V], int] | None = None) -> None:
         self._half = max(entries_max // 2, 1)
         self._weigh = weigh
         self._weight = 0
         """The weight of the young generation. Entries that were replaced or dropped still count."""
+        self._old_weight = 0
         self._young: dict[K, V] = {}
         self._old: dict[K, V] = {}
 
@@ -69,16 +70,18 @@ class BoundedCache(Generic[K, V]):
                 self._young = young = {}
         else:
             weight = self._weigh(value)
-            if young and self._weight + weight > self._half:
-                self._old, self._weight = young, 0
-                self._young = young = {}
+            self.make_room(weight)
             self._weight += weight
+            young = self._young
         young[key] = value
 
-    def make_room(self) -> None:
-        """Drop now what the next ``put`` would, so that it is not in memory while a large value is made."""
-        if (len(self._young) if self._weigh is None else self._weight) >= self._half:
-            self._old, self._young, self._weight = self._young, {}, 0
+    def make_room(self, weight: int = 1) -> None:
+        """Drop now what a ``put`` of this weight would, so that it is not in memory while a large value is made."""
+        young = self._young
+        if young and (len(young) if self._weigh is None else self._weight) + weight > self._half:
+            self._old, self._old_weight, self._young, self._weight = young, self._weight, {}, 0
+        if self._old_weight + self._weight + weight > 2 * self._half:
+            self._old, self._old_weight = {}, 0
 
     def put_all(self, values: Mapping[Any, V]) -> None:
         """Add many values; of more than half of ``entries_max`` the last ones. Not for caches with ``weigh``."""

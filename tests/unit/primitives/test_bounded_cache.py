@@ -1,5 +1,7 @@
 """The one cache: bounded by number or by weight, and recent entries stay."""
 
+import random
+
 from evmesh.node.primitives.bounded_cache import BoundedCache
 
 
@@ -41,9 +43,21 @@ def test_a_look_does_not_keep_an_entry():
 def test_room_is_made_before_a_large_value():
     cache = BoundedCache(100, len)
     for name in "ab":
-        cache.put(name, b" " * 60)
+        cache.put(name, b" " * 50)
     cache.make_room()
     cache.make_room()
     assert cache.unknown("ab") == ["a"]
-    cache.put("c", b" " * 60)
+    cache.put("c", b" " * 50)
     assert cache.unknown("abc") == ["a"]
+    cache.make_room(51)
+    assert len(cache) == 0
+
+
+def test_large_values_together_stay_within_the_limit():
+    cache, chance = BoundedCache(100, len), random.Random(1)
+    for number in range(2_000):
+        cache.put(number, b" " * chance.choice((1, 10, 45, 60, 90, 150)))
+        assert cache.peek(number) is not None
+        cache.get(number - chance.randrange(5))
+        kept = {**cache.older, **cache.recent}
+        assert len(kept) == 1 or sum(map(len, kept.values())) <= 100
