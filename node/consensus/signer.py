@@ -71,7 +71,8 @@ class Signer:
         self._decode = decode
         self._decided = head_number
         self._highest: tuple[int, int] = (0, 0)
-        self._stored: dict[tuple[int, int, int], ConsensusMessage | bytes] = {}
+        self._stored: dict[tuple[int, int, int], bytes] = {}
+        """The signed messages. They stay encoded, because a decoded proposal takes five times the memory."""
         for record in journal.records:
             self._stored[record.height, record.round, record.kind] = record.message
             self._highest = max(self._highest, (record.height, record.round))
@@ -85,7 +86,7 @@ class Signer:
         """The message that was signed for this slot, or None if the slot is free. Raises RefusedToSign."""
         stored = self._stored.get(slot)
         if stored is not None:
-            return self._decode(stored) if isinstance(stored, bytes) else stored
+            return self._decode(stored)
         height, round_number, _ = slot
         if self._journal.damage:
             raise RefusedToSign(self._journal.damage)
@@ -101,8 +102,8 @@ class Signer:
         earlier = self.may_sign(slot)
         if earlier is not None:
             return earlier
-        message, _ = _sign(self._key, self._domain, self._journal, draft, proof)
-        self._stored[slot] = message
+        message, record = _sign(self._key, self._domain, self._journal, draft, proof)
+        self._stored[slot] = record.message
         self._highest = slot[:2]
         return message
 
@@ -134,7 +135,7 @@ class ProtectedSigner:
         self._domain = domain
         self._journal = journal
         self._protection = protection
-        self._signed: list[tuple[LogRecord, ConsensusMessage]] = []
+        self._signed: list[tuple[LogRecord, object]] = []
         for record in journal.records:
             try:
                 message = decode(record.message)
@@ -142,7 +143,7 @@ class ProtectedSigner:
                 journal.damage = f"consensus log: a record is no message: {error}"
                 break
             protection.signed(message)
-            self._signed.append((record, message))
+            self._signed.append((record, protection.summary(message)))
         self._drop_superseded()
 
     def sign(self, draft: Draft, proof: ConsensusMessage | None) -> ConsensusMessage:
@@ -157,12 +158,12 @@ class ProtectedSigner:
             raise RefusedToSign(refusal)
         message, record = _sign(key, self._domain, self._journal, draft, proof)
         self._protection.signed(message)
-        self._signed.append((record, message))
+        self._signed.append((record, self._protection.summary(message)))
         self._drop_superseded()
         return message
 
     def _drop_superseded(self) -> None:
-        """Drop messages that protect no longer from memory: each proposal contains a whole block."""
+        """Drop the records that no longer protect from memory, because that of a proposal contains a whole block."""
         self._signed = [entry for entry in self._signed if self._protection.must_keep(entry[1])]
 
     def sign_unrecorded(self, message: Unsigned) -> ConsensusMessage:

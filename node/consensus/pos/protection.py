@@ -8,7 +8,7 @@ the newest block and the newest attestation of each key.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from evmesh.node.consensus.pos.messages import Attestation, SignedBlock
 from evmesh.node.primitives.scalars import Address
@@ -57,6 +57,12 @@ class SlashingProtection:
             marks = self._marks.setdefault(message.validator, _Watermarks())
             marks.source_epoch = max(marks.source_epoch, message.source.epoch)
             marks.target_epoch = max(marks.target_epoch, message.target.epoch)
+
+    def summary(self, message: object) -> object:
+        """What ``must_keep`` needs of a message: a block without its transactions, which take megabytes."""
+        if isinstance(message, SignedBlock):
+            return replace(message, block=message.block.without_transactions())
+        return message
 
     def must_keep(self, message: object) -> bool:
         """Whether the log must keep this message, because it has the highest slot or epoch of its key."""

@@ -1,5 +1,7 @@
 """The consensus log and the guard in front of the key."""
 
+import sys
+
 import pytest
 
 from evmesh.node.consensus.bft.messages import NONE, ChainDomain, Kind, Statement, decode
@@ -138,6 +140,12 @@ def test_one_signature_a_slot_even_after_a_restart():
     first = signer.sign(_vote(1, 0), None)
     assert signer.sign(_vote(1, 0, value=B), None) == first
     assert _signer(database).sign(_vote(1, 0, value=B), None) == first
+
+
+def test_the_signer_keeps_no_decoded_message():
+    signer = _signer(MemoryDatabase())
+    signed, unrelated = signer.sign(_vote(1, 0), None), _vote(1, 0)
+    assert sys.getrefcount(signed) == sys.getrefcount(unrelated)
 
 
 def test_lower_rounds_and_heights_are_refused():

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import sys
+from dataclasses import replace
+
 import pytest
 
 from evmesh.node.consensus.engine import LogRecord
@@ -16,6 +19,7 @@ from evmesh.node.consensus.signer import LOG_RECORDS_MAX, ProtectedSigner, Refus
 from evmesh.node.consensus.validators import Validator, ValidatorSet
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.storage.database import Batch, MemoryDatabase
+from tests.builders import transfer
 from tests.unit.consensus.pos.scenes import GENESIS, GENESIS_MS, block_of
 
 KEYS = [Secp256k1Key(bytes([number]) * 32) for number in (1, 2, 3)]
@@ -100,6 +104,13 @@ def test_the_log_stays_short_and_still_protects() -> None:
         with pytest.raises(RefusedToSign):
             again.sign(draft, None)
     assert again.sign(_vote(last + 2, one), None)
+
+
+def test_the_signer_keeps_no_decoded_transactions() -> None:
+    signer, empty, tx = _signer(MemoryDatabase()), _block(3, KEYS[0].address), transfer(0, 0)
+    references = sys.getrefcount(tx)
+    signer.sign(replace(empty, block=replace(empty.block, transactions=(tx,))), None)
+    assert sys.getrefcount(tx) == references
 
 
 def test_another_set_of_keys_is_another_log() -> None:
