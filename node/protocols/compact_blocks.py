@@ -51,7 +51,7 @@ ANSWER_MS: Final = 2000
 AGAIN_MS: Final = 1000
 """After this time a proposal is only sent whole."""
 SENT_MAX: Final = 4
-"""So many proposals of this node are kept for requests."""
+"""So many proposals of this node are kept for requests. A new one displaces those below the finalized block."""
 TRIES: Final = Rate(20, 40)
 """How often a peer can make this node look for transactions."""
 COMPLETED_BYTES: Final = Rate(4 * 1024 * 1024, PAYLOAD_BYTES_MAX)
@@ -64,8 +64,9 @@ NOTED: Final = IGNORE("")
 class _Sent:
     """The encoded transactions of a proposal, and the peers that have asked for some. Each may do so once."""
 
-    def __init__(self, transactions: tuple[Transaction, ...], now_ms: int) -> None:
-        self.transactions = [tx.encode() for tx in transactions]  # the objects take five times the memory
+    def __init__(self, block: Block, now_ms: int) -> None:
+        self.number = block.number
+        self.transactions = [tx.encode() for tx in block.transactions]  # the objects take five times the memory
         self.first_ms = now_ms
         self.asked_by: dict[NodeId, None] = {}
 
@@ -138,7 +139,9 @@ class CompactBlocks:
         if not peers:
             return ()
         name, now_ms = message_id(LARGE_TOPIC, payload), self._runtime.clock.monotonic_ms()
-        sent = self._sent.setdefault(name, _Sent(transactions, now_ms))
+        final = self._chain.finalized.number  # sync serves the blocks up to this one
+        self._sent = {older: sent for older, sent in self._sent.items() if sent.number >= final}
+        sent = self._sent.setdefault(name, _Sent(block, now_ms))
         if now_ms > sent.first_ms + AGAIN_MS:
             return ()  # who still needs it could not complete it
         if len(self._sent) > SENT_MAX:

@@ -89,11 +89,11 @@ class Network(Simulation):
         node.switch.requests._servers[MISSING] = served
         compact._complete = lambda given: complete(self.on_compact(name, given))  # type: ignore[method-assign]
 
-    def load(self, count: int = COUNT, data: bytes = b"") -> None:
+    def load(self, count: int = COUNT, data: bytes = b"", first_nonce: int = 0) -> None:
         """Fill the next block with transfers that all pools have."""
         accounts, chain_id = self.blueprint.accounts, self.blueprint.genesis.chain_id
         assert self.run_until_height(self.height("n0") + 1)
-        for nonce in range(count):
+        for nonce in range(first_nonce, first_nonce + count):
             gas = 21_000 + 10 * len(data)
             tx = build(accounts[0], chain_id, nonce, Fees(10**12, 10**9), gas, accounts[1].address, 1, data)
             self.submit("n0", tx)
@@ -337,3 +337,13 @@ def test_transactions_are_sent_to_each_peer_once() -> None:
         ):
             with pytest.raises(RequestRefused):
                 ask(peer, payload)
+
+
+def test_a_new_proposal_displaces_those_that_sync_can_serve() -> None:
+    with Network("bft") as network:
+        for turn in range(8):  # more than there are proposers
+            network.load(first_nonce=turn * COUNT)
+            assert network.all_have_it()
+            assert network.run_until_height(network.height("n0") + 1)
+        kept = [len(node._compact._sent) for node in network.nodes.values() if node._compact]
+        assert max(kept) == 1
