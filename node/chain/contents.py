@@ -13,9 +13,10 @@ from typing import Final, TypeVar, overload
 
 from evmesh.node.chain.excerpts import logs_before_each
 from evmesh.node.crypto.hashes import keccak256
-from evmesh.node.execution.block import block_size
+from evmesh.node.execution.block import block_size, item_size
+from evmesh.node.primitives import rlp
 from evmesh.node.primitives.scalars import Hash32
-from evmesh.node.types.blocks import Block, Header, packed_block
+from evmesh.node.types.blocks import Block, Header, split_body
 from evmesh.node.types.receipts import Receipt, decode_own_receipt, gas_and_log_count, split_receipts
 from evmesh.node.types.transactions import Transaction, encoding_in, from_block_item, restore_senders
 
@@ -93,10 +94,11 @@ class PackedContents(Contents):
         self, header: Header, body: bytes, senders: bytes | None, receipts: bytes, offsets: bytes | None = None
     ) -> None:
         """``senders`` and ``offsets``: from ``known_senders`` and ``encode_offsets``, if stored. Raises RLPError."""
-        packed = packed_block(header, body)
-        super().__init__(packed.without_transactions())
-        self.size = len(packed.encode())
-        self._transactions = transactions = packed.transaction_items()
+        without_transactions, transactions = split_body(header, body)
+        super().__init__(without_transactions)
+        start, stop, _ = rlp.payload_span(body, 0, len(body))
+        self.size = item_size(len(header.encode()) + stop - start)
+        self._transactions = transactions
         self._receipts = encoded_receipts = split_receipts(receipts)
         self.weight = max(len(transactions), (len(body) + len(receipts)) // TRANSFER_BYTES)
         self._offsets = offsets

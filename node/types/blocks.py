@@ -336,6 +336,12 @@ def packed_block(header: Header, data: bytes) -> Block:
     return _pack(block_from_parts(header, [rlp.EMPTY_LIST, *body[1:]]), b"".join(body))
 
 
+def split_body(header: Header, data: bytes) -> tuple[Block, list[bytes]]:
+    """The block without its transactions, and these as the body encodes them. Otherwise as ``packed_block``."""
+    encoded, *others = rlp.split_list(data, _BLOCK_ITEMS_MAX)
+    return block_from_parts(header, [rlp.EMPTY_LIST, *others]), rlp.split_list(encoded, len(encoded))
+
+
 def decode_block(data: bytes) -> Block:
     """Decode one block. Raises InvalidBlock(RLP_STRUCTURES_ENCODING) or InvalidTransaction."""
     try:

@@ -1,6 +1,7 @@
 """Contents that stay packed are those of the decoded block, and decode only what is read."""
 
 import gc
+import tracemalloc
 import weakref
 
 import pytest
@@ -11,6 +12,7 @@ from evmesh.node.chain.genesis import genesis_from_json
 from evmesh.node.chain.logs import LogFilter, logs_of_block
 from evmesh.node.chain.store import ChainStore
 from evmesh.node.primitives.scalars import Address
+from evmesh.node.types.receipts import encode_receipts
 from tests.builders import address, advance, genesis_json, make_chain, transfer
 
 LOGGER = Address(b"\xaa" * 20)
@@ -90,6 +92,18 @@ async def test_a_search_does_not_count_the_logs_of_other_receipts(both, monkeypa
     _, reader, block = both
     monkeypatch.delattr(contents, "gas_and_log_count")
     assert [log.log_index for log in logs_of_block(reader, block.header, LogFilter(topics=((word(3),),)))] == [4]
+
+
+async def test_reading_a_block_makes_few_copies_of_its_body():
+    block = await advance(make_chain(), *(transfer(0, n, data=bytes(30_000), gas_limit=400_000) for n in range(8)))
+    body = block.encode_body()
+    tracemalloc.start()
+    try:
+        PackedContents(block.header, body, None, encode_receipts(()))
+        _, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert peak < 2.5 * len(body)  # the list of transactions, and each of them
 
 
 async def test_contents_that_leave_the_cache_are_freed_at_once(both):
