@@ -25,7 +25,8 @@ TRIM_THRESHOLD: Final = 4 * 1024 * 1024
 """So many free bytes can stay at the end of a heap. With fewer, each large answer needs new pages from the system."""
 ARENAS_MAX: Final = 2
 """The number of heaps. Few are enough, because Python threads seldom allocate at the same time."""
-GIVE_BACK_SECONDS: Final = 10
+GIVE_BACK_SECONDS: Final = 1
+"""Each full block leaves megabytes free. If they stay for ten seconds, the peak of a node is 4 to 8 MB higher."""
 _M_TRIM_THRESHOLD: Final = -1
 _M_MMAP_THRESHOLD: Final = -3
 _M_ARENA_MAX: Final = -8
