@@ -125,7 +125,7 @@ class ChainStore:
             body, receipts = get(schema.body(block_hash)), get(schema.receipts(block_hash))
             if header is None or body is None or receipts is None:
                 return None
-            self._contents.make_room((len(body) + len(receipts)) // TRANSFER_BYTES)
+            self._contents.make_room((len(body) + len(receipts)) // TRANSFER_BYTES)  # at least this weight
             senders, offsets = get(schema.senders(block_hash)), get(schema.offsets(block_hash))
             packed = PackedContents(header, body, senders, receipts, offsets)
             if not packed.senders_fit:

@@ -163,7 +163,7 @@ class ProtectedSigner:
         return message
 
     def _drop_superseded(self) -> None:
-        """Drop the records that no longer protect from memory, because that of a proposal contains a whole block."""
+        """Forget the records that slashing protection no longer needs. A proposal's record contains a whole block."""
         self._signed = [entry for entry in self._signed if self._protection.must_keep(entry[1])]
 
     def sign_unrecorded(self, message: Unsigned) -> ConsensusMessage:

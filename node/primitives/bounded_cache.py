@@ -76,7 +76,7 @@ class BoundedCache(Generic[K, V]):
         young[key] = value
 
     def make_room(self, weight: int = 1) -> None:
-        """Drop now what a ``put`` of this weight would, so that it is not in memory while a large value is made."""
+        """Evict entries for a value of this weight. Call it before making a large value, to keep the peak low."""
         young = self._young
         if young and (len(young) if self._weigh is None else self._weight) + weight > self._half:
             self._old, self._old_weight, self._young, self._weight = young, self._weight, {}, 0

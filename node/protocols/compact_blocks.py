@@ -51,7 +51,7 @@ ANSWER_MS: Final = 2000
 AGAIN_MS: Final = 1000
 """After this time a proposal is only sent whole."""
 SENT_MAX: Final = 4
-"""So many proposals of this node are kept for requests. A new one displaces those below the finalized block."""
+"""So many proposals of this node are kept for requests. Sending one drops those below the finalized block."""
 TRIES: Final = Rate(20, 40)
 """How often a peer can make this node look for transactions."""
 COMPLETED_BYTES: Final = Rate(4 * 1024 * 1024, PAYLOAD_BYTES_MAX)
@@ -139,7 +139,7 @@ class CompactBlocks:
         if not peers:
             return ()
         name, now_ms = message_id(LARGE_TOPIC, payload), self._runtime.clock.monotonic_ms()
-        final = self._chain.finalized.number  # sync serves the blocks up to this one
+        final = self._chain.finalized.number  # a peer that lacks an older block gets it by sync
         self._sent = {older: sent for older, sent in self._sent.items() if sent.number >= final}
         sent = self._sent.setdefault(name, _Sent(block, now_ms))
         if now_ms > sent.first_ms + AGAIN_MS:

@@ -337,7 +337,7 @@ def packed_block(header: Header, data: bytes) -> Block:
 
 
 def split_body(header: Header, data: bytes) -> tuple[Block, list[bytes]]:
-    """The block without its transactions, and these as the body encodes them. Otherwise as ``packed_block``."""
+    """The block without transactions, and its encoded transactions. Only for a node's own data. Raises RLPError."""
     encoded, *others = rlp.split_list(data, _BLOCK_ITEMS_MAX)
     return block_from_parts(header, [rlp.EMPTY_LIST, *others]), rlp.split_list(encoded, len(encoded))
 
