@@ -37,6 +37,11 @@ def weight(transactions: Sequence[Transaction], receipts: Sequence[Receipt] = ()
     return max(len(transactions), size // TRANSFER_BYTES)
 
 
+def packed_weight(body: bytes, receipts: bytes, transaction_count: int = 0) -> int:
+    """The size of an encoded block in a cache, in transfers. Without ``transaction_count`` it is a lower bound."""
+    return max(transaction_count, (len(body) + len(receipts)) // TRANSFER_BYTES)
+
+
 class Contents:
     """The contents of a decoded block. ``receipts`` is empty if the block is not stored."""
 
@@ -100,7 +105,7 @@ class PackedContents(Contents):
         self.size = item_size(len(header.encode()) + stop - start)
         self._transactions = transactions
         self._receipts = encoded_receipts = split_receipts(receipts)
-        self.weight = max(len(transactions), (len(body) + len(receipts)) // TRANSFER_BYTES)
+        self.weight = packed_weight(body, receipts, len(transactions))
         self._offsets = offsets
         self.senders_fit = senders is None or len(senders) == 20 * len(transactions)
 

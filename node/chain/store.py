@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
-from evmesh.node.chain.contents import TRANSFER_BYTES, Contents, PackedContents, weight
+from evmesh.node.chain.contents import Contents, PackedContents, packed_weight, weight
 from evmesh.node.chain.excerpts import Excerpt, encode_offsets, read_excerpt
 from evmesh.node.chain.ground import Ground, decode_ground
 from evmesh.node.chain.transaction_index import TransactionIndex
@@ -125,7 +125,7 @@ class ChainStore:
             body, receipts = get(schema.body(block_hash)), get(schema.receipts(block_hash))
             if header is None or body is None or receipts is None:
                 return None
-            self._contents.make_room((len(body) + len(receipts)) // TRANSFER_BYTES)  # at least this weight
+            self._contents.make_room(packed_weight(body, receipts))
             senders, offsets = get(schema.senders(block_hash)), get(schema.offsets(block_hash))
             packed = PackedContents(header, body, senders, receipts, offsets)
             if not packed.senders_fit:
