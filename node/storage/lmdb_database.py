@@ -43,8 +43,11 @@ PENDING_BYTES_MAX: Final = 8 << 20
 PORTION: Final = 256
 """The number of pairs that ``iterate`` reads at once."""
 READERS_MAX: Final = 512
-ENTRIES_BETWEEN_LOOKS: Final = 128
-"""After so many entries or pages were read or written, the database looks whether too much of it is in memory."""
+ENTRIES_BETWEEN_LOOKS: Final = 64
+"""After so many entries or pages were read or written, the database looks whether too much of it is in memory.
+
+In a large database each entry brings some 100 KB of the map into memory.
+"""
 GROWTH_BYTES_MIN: Final = 4 << 20
 """The database releases pages again only if so many more bytes are mapped than after the last release.
 
@@ -131,7 +134,7 @@ class LmdbDatabase:
         """Count a read, and release pages after many: clients, peers and pruning read faster than blocks come."""
         self._entries_used += 1 + len(value or b"") // self._page_size
         if self._entries_used >= ENTRIES_BETWEEN_LOOKS:
-            self._let_go()
+            self._let_go(mapped_files.RESIDENT_MAX)
 
     def iterate(self, prefix: bytes, start: bytes = b"", reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
         """Yield pairs whose key has ``prefix``, from ``prefix + start`` on or, with ``reverse``, down from there."""
@@ -219,8 +222,8 @@ class LmdbDatabase:
             try:
                 with self._environment.begin(write=True) as transaction:
                     for start in range(0, len(ordered), ENTRIES_BETWEEN_LOOKS):
-                        if start:  # in a large database each entry brings some 100 KB of the map into memory
-                            self._let_go()
+                        if start:  # the keys are sorted, so this write does not need the earlier pages again
+                            self._let_go(resident_max=0)
                         _apply(transaction, ordered[start : start + ENTRIES_BETWEEN_LOOKS])
                 break
             except lmdb.MapFullError:
@@ -236,13 +239,13 @@ class LmdbDatabase:
         self._pending, self._pending_bytes = {}, 0
         self._entries_used += len(ordered)
         if self._entries_used >= ENTRIES_BETWEEN_LOOKS:  # a look takes longer than a small write
-            self._let_go()
+            self._let_go(mapped_files.RESIDENT_MAX)
 
-    def _let_go(self) -> None:
-        """Release pages of the map if too many are in memory. The caller holds a lock, so that the map stays."""
+    def _let_go(self, resident_max: int) -> None:
+        """Release the map's pages if more bytes are mapped. The caller holds a lock, so that the map stays."""
         self._entries_used = 0
         has_grown = mapped_files.mapped_bytes() >= self._mapped_after_release + GROWTH_BYTES_MIN
-        if has_grown and mapped_files.let_go(self._data_file):
+        if has_grown and mapped_files.let_go(self._data_file, resident_max):
             self._mapped_after_release = mapped_files.mapped_bytes()
 
     def _grow(self, batch_bytes: int) -> None:

@@ -24,7 +24,7 @@ def filled(path: Path, count: int = 4_000) -> LmdbDatabase:
     for number in range(count):
         batch.put(number.to_bytes(4, "big"), VALUE)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(mapped_files.let_go, "__defaults__", (2**40,))
+        patch.setattr(mapped_files, "RESIDENT_MAX", 2**40)
         database.write(batch, durable=True)
         assert sum(1 for _ in database.iterate(b"")) == count
     return database
@@ -33,7 +33,7 @@ def filled(path: Path, count: int = 4_000) -> LmdbDatabase:
 def test_a_write_lets_go_of_pages_when_they_are_many(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "link").symlink_to(tmp_path / "real", target_is_directory=True)
     (tmp_path / "real").mkdir()
-    monkeypatch.setattr(mapped_files.let_go, "__defaults__", (2**40,))  # whatever else this process has mapped
+    monkeypatch.setattr(mapped_files, "RESIDENT_MAX", 2**40)  # whatever else this process has mapped
     database = filled(tmp_path / "link")
     held = mapped_files.mapped_bytes()
     more = Batch()
@@ -41,7 +41,7 @@ def test_a_write_lets_go_of_pages_when_they_are_many(tmp_path: Path, monkeypatch
         more.put(b"more" + number.to_bytes(4, "big"), b"1")
     database.write(more, durable=True)
     assert mapped_files.mapped_bytes() > held - 4 * MB  # not too many yet
-    monkeypatch.setattr(mapped_files.let_go, "__defaults__", (held - 8 * MB,))
+    monkeypatch.setattr(mapped_files, "RESIDENT_MAX", held - 8 * MB)
     database.write(more, durable=True)
     assert mapped_files.mapped_bytes() < held - 8 * MB
     assert database.get((3_999).to_bytes(4, "big")) == VALUE
@@ -49,11 +49,11 @@ def test_a_write_lets_go_of_pages_when_they_are_many(tmp_path: Path, monkeypatch
 
 
 def test_after_many_reads_a_small_write_lets_go_of_pages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(mapped_files.let_go, "__defaults__", (2**40,))
+    monkeypatch.setattr(mapped_files, "RESIDENT_MAX", 2**40)
     database = filled(tmp_path, 32 * ENTRIES_BETWEEN_LOOKS)  # so that reading them ends with a look
     assert all(database.get(number.to_bytes(4, "big")) for number in range(ENTRIES_BETWEEN_LOOKS - 1))
     held = mapped_files.mapped_bytes()
-    monkeypatch.setattr(mapped_files.let_go, "__defaults__", (held - 8 * MB,))
+    monkeypatch.setattr(mapped_files, "RESIDENT_MAX", held - 8 * MB)
     small = Batch()
     small.put(b"head", b"1")
     database.write(small, durable=True)
@@ -73,7 +73,7 @@ def test_reads_alone_let_go_of_pages(way: str, tmp_path: Path, monkeypatch: pyte
     database = filled(tmp_path)
     mapped_files.let_go((tmp_path / "data.mdb").resolve(), 0)
     without = mapped_files.mapped_bytes()
-    monkeypatch.setattr(mapped_files.let_go, "__defaults__", (without,))
+    monkeypatch.setattr(mapped_files, "RESIDENT_MAX", without)
     assert READS[way](database, [number.to_bytes(4, "big") for number in range(4_000)]) == [VALUE] * 4_000
     assert mapped_files.mapped_bytes() < without + 8 * MB
     database.close()
@@ -92,7 +92,7 @@ def test_a_large_write_lets_go_of_pages_before_it_ends(
     mapped_files.let_go((tmp_path / "data.mdb").resolve(), 0)
     measure, seen = mapped_files.mapped_bytes, []
     without = measure()
-    monkeypatch.setattr(mapped_files.let_go, "__defaults__", (without,))
+    monkeypatch.setattr(mapped_files, "RESIDENT_MAX", 2**40)  # a write releases its pages even below the limit
     monkeypatch.setattr(mapped_files, "mapped_bytes", lambda: seen.append(measure()) or seen[-1])
     database.write(second, durable=True)
     assert max(seen) < without + 16 * MB
@@ -102,7 +102,7 @@ def test_a_large_write_lets_go_of_pages_before_it_ends(
 
 def test_large_libraries_do_not_cause_a_release_at_each_look(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     let_go, releases = mapped_files.let_go, []
-    monkeypatch.setattr(mapped_files, "let_go", lambda file: releases.append(let_go(file, 0)) or releases[-1])
+    monkeypatch.setattr(mapped_files, "let_go", lambda file, _: releases.append(let_go(file, 0)) or releases[-1])
     batch = Batch()
     batch.entries.update({number.to_bytes(4, "big"): b"1" for number in range(100 * ENTRIES_BETWEEN_LOOKS)})
     with LmdbDatabase(tmp_path, synced=False) as database:
