@@ -108,4 +108,4 @@ def test_the_oldest_allowed_versions_work(tmp_path):
         cwd=ROOT,
         env=os.environ | {"PYTHONPATH": str(tmp_path)},
     )
-    assert done.returncode == 0, done.stdout[-3000:]
+    assert done.returncode == 0, (done.stdout + done.stderr)[-3000:]
