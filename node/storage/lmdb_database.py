@@ -242,7 +242,10 @@ class LmdbDatabase:
             self._let_go(mapped_files.RESIDENT_MAX)
 
     def _let_go(self, resident_max: int) -> None:
-        """Release the map's pages if more bytes are mapped. The caller holds a lock, so that the map stays."""
+        """Release the map's pages if this process has more than ``resident_max`` bytes of mapped files in memory.
+
+        The caller holds a lock, so that LMDB does not move the map meanwhile.
+        """
         self._entries_used = 0
         has_grown = mapped_files.mapped_bytes() >= self._mapped_after_release + GROWTH_BYTES_MIN
         if has_grown and mapped_files.let_go(self._data_file, resident_max):

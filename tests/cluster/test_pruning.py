@@ -17,7 +17,7 @@ def test_killed_while_they_prune(shell, load_on):
                 wait_height(cluster.clients[0], height, 60)
                 assert cluster.run("kill", node)[0] == 0
                 assert cluster.run("restart", node)[0] == 0
-        wait_height(cluster.clients[0], 20, 60)  # a fast machine is through with the restarts before that
+        wait_height(cluster.clients[0], 20, 60)  # on a fast machine the restarts end before block 20
     load.check_nothing_lost()
     first, last = 1, cluster.clients[0].block_number("finalized")
     assert last > 12 + 6

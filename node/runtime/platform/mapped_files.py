@@ -37,7 +37,7 @@ def mapped_bytes() -> int:
         return int(file.read().split()[2]) * os.sysconf("SC_PAGE_SIZE")
 
 
-def let_go(data_file: Path, resident_max: int = RESIDENT_MAX) -> int:
+def let_go(data_file: Path, resident_max: int) -> int:
     """Unmap the pages of ``data_file`` if this process holds more than ``resident_max`` bytes of mapped files.
 
     Returns the length of the map in bytes, or 0 if it did nothing. The map must not be moved meanwhile.
