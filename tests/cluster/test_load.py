@@ -1,6 +1,12 @@
 """``evmesh load`` on a real network, with a node killed meanwhile."""
 
+import json
+import runpy
 import xml.etree.ElementTree as ElementTree
+from types import SimpleNamespace
+
+from evmesh.network.cluster import companion, run_directory
+from tests.cluster.conftest import ROOT
 
 
 def test_a_mixed_load_survives_a_crash(own_cluster, shell):
@@ -20,6 +26,17 @@ def test_a_mixed_load_survives_a_crash(own_cluster, shell):
 def test_blocks_on_demand_come_faster_than_the_tester_looks(shell):
     report = shell.up("--dev", block_time=None).json("load", "transfers", "--rate", "100", "--for", "2s")
     assert (report["sent"], report["final"]) == (200, 200)
+
+
+async def test_the_soak_keeps_the_report_of_a_failed_load(own_cluster, shell, monkeypatch):
+    monkeypatch.setenv("XDG_STATE_HOME", str(shell.state))
+    monkeypatch.syspath_prepend(ROOT / "scripts")
+    # the load reads the judge's verdict after it has printed its report
+    companion.violation_file(run_directory.find(own_cluster.name)).write_text(json.dumps({"sentence": "a rule broke"}))
+    soak = SimpleNamespace(options=SimpleNamespace(rate=10, minutes=0.05), failures=[])
+    report = await runpy.run_path(str(ROOT / "scripts" / "soak"))["Soak"].load(soak)
+    assert report["sent"] == 30
+    assert soak.failures == ["evmesh load ended with exit code 3"]
 
 
 def test_what_cannot_be_is_refused(own_cluster):
