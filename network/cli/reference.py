@@ -14,6 +14,11 @@ _HEAD = """# Commands
 `python -m evmesh.network.cli.reference` makes this page from the commands. All commands have `--help` with the same
 text, and `--json`, which prints data to standard output and progress to standard error. Exit codes: 0 success, 1
 failure, 2 invalid arguments, 3 nodes disagree or have broken a rule, 4 timeout, 5 port or directory in use, 130 Ctrl-C.
+
+With `--json`, an error is an object on standard output: `{"error": {"message": …, "hint": …, "exit_code": …}}`. A
+command line that cannot be parsed only gets a message on standard error. Some commands, such as `status`, `bisect` and
+`load`, print their result and then an error, for example if nodes disagree. `jq` reads both objects. In Python,
+`json.JSONDecoder().raw_decode(output)[0]` reads the first.
 """
 
 

@@ -58,8 +58,9 @@ def test_twins_of_two_make_a_fork_and_up_ends_with_code_3(shell):
     assert "broke the rule of agreement: at height" in err
     code, out, _ = shell.run("status", "--json", *here)
     assert code == 3
-    nodes = json.loads(out[: out.index("\n}") + 2])["nodes"]
-    assert [node["state"] for node in nodes] == ["stopped"] * 4
+    status, end = json.JSONDecoder().raw_decode(out)
+    assert [node["state"] for node in status["nodes"]] == ["stopped"] * 4
+    assert json.loads(out[end:])["error"]["exit_code"] == 3
 
 
 def test_twins_end_an_earlier_lie(own_cluster):
