@@ -1,4 +1,4 @@
-"""``evmesh load`` on a real network, with a node killed meanwhile."""
+"""``evmesh load`` on real networks, also when a node is killed or the load fails."""
 
 import json
 import runpy
