@@ -151,8 +151,8 @@ class Generator:
         try:
             for index in range(self._pace.count):
                 due = self.began + index / self._pace.per_second
-                if (wait := due - time.monotonic()) > 0:
-                    await asyncio.sleep(wait)
+                # Yield even when late. Otherwise requests pile up unsent, time out, and are repeated for minutes.
+                await asyncio.sleep(max(0.0, due - time.monotonic()))
                 shot, raw = self._next(index, due)
                 task = asyncio.create_task(self._send(shot, raw))
                 under_way[task] = None

@@ -79,6 +79,22 @@ def test_no_answer_holds_up_the_next_transaction():
     assert all(shot.acknowledged >= shot.started >= shot.due for shot in generator.shots)
 
 
+async def test_a_late_generator_sends_while_it_signs():
+    """Otherwise its requests pile up, time out and are repeated, and it never catches up."""
+    signed_at_arrival = []
+
+    async def answer(method, params):
+        signed_at_arrival.append(len(generator.shots))
+        return "0x00"
+
+    async with StandIn(answer).serve() as client:
+        pace = Pace(1_000_000, 0.002)  # no machine keeps this rate
+        generator = Generator([client], SENDERS, [("transfers", transfers())], 1337, pace)
+        await generator.run()
+    assert len(signed_at_arrival) == pace.count
+    assert max(made - arrived for arrived, made in enumerate(signed_at_arrival)) < pace.count // 4
+
+
 def test_a_refused_nonce_is_used_again():
     async def story():
         seen = []
