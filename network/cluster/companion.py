@@ -1,6 +1,6 @@
 """The processes of a network besides its nodes. They start before the nodes and end after them.
 
-    links    forwards the connections between the nodes (link_process.py)
+    links    forwards the connections between the nodes, and pauses slow nodes (link_process.py)
     judge    checks what the nodes report (judge_process.py)
     page     serves the cluster page (network/page)
     remote   fetches another chain's state, if the network starts from it (network/remote)
@@ -16,8 +16,8 @@ import time
 from pathlib import Path
 from typing import Final
 
-from evmesh.network.cluster import ports, process
-from evmesh.network.cluster.fault_board import Board
+from evmesh.network.cluster import links, ports, process
+from evmesh.network.cluster.fault_board import Board, read_board
 from evmesh.network.cluster.process import ProcessRecord, send_signal
 from evmesh.network.cluster.run_directory import PAGE_HOST, REMOTE_FOLDER, RunDirectory
 from evmesh.network.cluster.warm_server import WarmServer
@@ -103,6 +103,13 @@ def record_of(run: RunDirectory, name: str) -> ProcessRecord | None:
     """The process of a companion if it runs."""
     record = ProcessRecord.read(folder_of(run, name) / "process.json")
     return record if record is not None and record.alive else None
+
+
+def needs_link_process(run: RunDirectory) -> bool:
+    """Whether the link process must run. A network without links needs it only while a node is slow."""
+    if links.Wiring.read(run.path) is not None:
+        return True
+    return any(fault.kind == "slow-node" for fault in read_board(run.path).faults)
 
 
 def start(run: RunDirectory, name: str, server: WarmServer | None = None) -> ProcessRecord:

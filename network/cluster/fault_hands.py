@@ -12,7 +12,7 @@ import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Final
 
-from evmesh.network.cluster import byzantine, companion, links, node_disk, process
+from evmesh.network.cluster import byzantine, companion, node_disk, process
 from evmesh.network.cluster.fault_board import ActiveFault, Board, change_board
 from evmesh.network.cluster.process import ProcessRecord, send_signal
 from evmesh.network.cluster.readiness import wait_until
@@ -28,8 +28,9 @@ STOP_SECONDS: Final = 10.0
 
 
 def carry_out(run: RunDirectory, board: Board) -> None:
-    """Make the link process apply the board, if there is one."""
-    if links.Wiring.read(run.path) is not None and run.running():
+    """Make the link process apply the board, if it runs or must run."""
+    runs = companion.record_of(run, companion.COMPANION_LINKS) is not None
+    if (runs or companion.needs_link_process(run)) and run.running():
         companion.apply(run, board)
 
 

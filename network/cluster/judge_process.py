@@ -15,11 +15,11 @@ from pathlib import Path
 from types import FrameType
 from typing import Final
 
-from evmesh.network.cluster import links
 from evmesh.network.cluster.chain_watch import ChainWatch
 from evmesh.network.cluster.companion import (
     COMPANION_JUDGE,
     COMPANION_LINKS,
+    needs_link_process,
     record_of,
     start,
     start_remote,
@@ -120,7 +120,7 @@ def watch(run: RunDirectory) -> int:
 def _keep_companions(run: RunDirectory) -> None:
     """Restart the processes that the nodes need, if they have ended."""
     start_remote(run)
-    if links.Wiring.read(run.path) is not None and record_of(run, COMPANION_LINKS) is None:
+    if needs_link_process(run) and record_of(run, COMPANION_LINKS) is None:
         say("the link process had ended and is started again", sys.stderr)
         start(run, COMPANION_LINKS)
 

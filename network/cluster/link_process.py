@@ -130,10 +130,8 @@ def _slow_nodes(board: Board) -> dict[str, int]:
 
 def run(directory: Path) -> int:
     """Forward the connections of a run directory until a signal. Returns the exit code."""
-    wiring = links.Wiring.read(directory)
-    if wiring is None:
-        say(f"error: {directory} has no {links.FILE_NAME}", sys.stderr)
-        return 1
+    # a single node has no links, but it can be slow
+    wiring = links.Wiring.read(directory) or links.Wiring(host="", targets={}, ports={})
     links.allow_open_files(len(wiring.ports))
     gc.freeze()
     processes.take_name(f"evmesh {COMPANION_LINKS}")

@@ -217,7 +217,7 @@ def restart_node(run: RunDirectory, name: str, seconds: float | None = None) -> 
         raise port_holders.refusal(node.http_host, busy, "start a new network, because a node cannot change its ports")
     companion.forget_stop(run)
     companion.start_remote(run)
-    if links.Wiring.read(run.path) is not None:
+    if companion.needs_link_process(run):
         companion.start(run, companion.COMPANION_LINKS)
     run.output_file(name).unlink(missing_ok=True)
     pid = process.spawn(byzantine.command_of(run, name), run.output_file(name), run.log_file(name))

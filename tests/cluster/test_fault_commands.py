@@ -191,3 +191,22 @@ def test_a_plan_of_faults(cluster, load_on, tmp_path):
     plan.write_text(json.dumps({"faults": [{"at_ms": 0, "kind": "quake"}]}))
     code, _, err = cluster.run("inject", str(plan))
     assert (code, "quake" in err) == (2, True)
+
+
+def test_a_single_node_can_be_slow_although_it_has_no_links(shell):
+    alone = shell.up("--nodes", "1", "--no-page")
+    run = RunDirectory(alone.run_dir)
+
+    def links():
+        return companion.record_of(run, companion.COMPANION_LINKS)
+
+    assert links() is None, "only a slow node needs that process"
+    alone.json("slow", "n0", "--by", "60s")
+    wait_until(lambda: run.record("n0").paused, 20, "n0 to pause")
+    companion.process.kill_all([links()])
+    wait_until(lambda: links() is not None, 20, "the link process to return")
+    alone.json("slow", "n0", "--clear")
+    goes_on(alone)
+    alone.close()
+    shell.json("down", alone.name)
+    assert links() is None
