@@ -18,7 +18,7 @@ from evmesh.network.cli.quantities import duration_ms
 from evmesh.network.client import NodeClient
 from evmesh.network.cluster import companion, run_directory
 from evmesh.network.cluster.fault_words import node_list
-from evmesh.network.cluster.observer import compare
+from evmesh.network.cluster.observer import compare, states_of
 from evmesh.network.cluster.plan_player import Step, play
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import BadInput, Disagreement, Failure, TimedOut
@@ -88,10 +88,7 @@ def load(
     faults = Plan() if plan is None else read_plan(plan)
     faults.check_names(run.node_names())
     network = run.network()
-    running = run.running()
-    chosen_nodes = [name for name in node_list(run, node_names) if name in running]
-    if not chosen_nodes:
-        raise Failure(f"none of {node_names} is running", "evmesh restart NODE starts one")
+    chosen_nodes = _running_nodes(run, node_names)
     entries = [node for node in network.nodes if node.name in chosen_nodes]
     clients = [NodeClient(node.url, node.name) for node in entries]
     out.progress(f"giving ether to {senders} senders, and deploying the contracts")
@@ -132,6 +129,17 @@ def load(
     _show(out, report)
     out.document({**report.to_json(), "plan_failed": plan_failed})
     _judge(run, clients, report)
+
+
+def _running_nodes(run: RunDirectory, node_names: str) -> list[str]:
+    """The nodes of ``--nodes`` that are neither stopped nor paused. Raises Failure if there is none."""
+    states = states_of(run)
+    named = node_list(run, node_names)
+    if running := [name for name in named if states[name] == "running"]:
+        return running
+    paused = next((name for name in named if states[name] == "paused"), None)
+    hint = "evmesh restart NODE starts one" if paused is None else f"continue one with: evmesh resume {paused}"
+    raise Failure(f"none of {node_names} is running", hint)
 
 
 def _sender_seed(mnemonic: str, seed: int) -> bytes:
@@ -195,7 +203,8 @@ def _time(milliseconds: float | None) -> str:
 def _judge(run: RunDirectory, clients: list[NodeClient], report: Report) -> None:
     """Raises Disagreement, TimedOut or Failure if the load has failed."""
     companion.check_verdict(run)
-    comparison = compare(clients, [], "finalized")
+    states = states_of(run)  # a node may have been paused during the load
+    comparison = compare([client for client in clients if states[client.name] != "paused"], [], "finalized")
     if comparison.conflict:
         raise Disagreement(f"{', '.join(comparison.differing())} differ at block #{comparison.height}", "evmesh bisect")
     if report.lost or (report.final < report.accepted):

@@ -160,17 +160,17 @@ def compare(
     At their own heads the results could differ, only because one node is a block ahead.
     """
     heads = ask(clients, lambda client: client.block_number(tag))
-    known = [head for head in heads if isinstance(head, int)]
+    known = {client: head for client, head in zip(clients, heads, strict=True) if isinstance(head, int)}
     if not known:
         raise Failure("no node answers", "evmesh status shows which nodes run")
-    height = min(known)
-    answers = ask(clients, lambda client: _read_at(client, height, calls))
+    height = min(known.values())
+    # a node that has not answered is not asked again, which would double the wait for it
+    answers = dict(zip(known, ask(list(known), lambda client: _read_at(client, height, calls)), strict=True))
     readings = []
-    for client, head, answer in zip(clients, heads, answers, strict=True):
-        problem = head if isinstance(head, Failure) else answer if isinstance(answer, Failure) else None
-        if problem is not None:
-            shown = head if isinstance(head, int) else None
-            readings.append(Reading(client.name, shown, None, None, (), problem.message))
+    for client, head in zip(clients, heads, strict=True):
+        answer = answers.get(client, head)
+        if isinstance(answer, Failure):
+            readings.append(Reading(client.name, known.get(client), None, None, (), answer.message))
         else:
             block_hash, state_root, values = answer
             readings.append(Reading(client.name, head, block_hash, state_root, values))

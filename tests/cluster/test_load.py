@@ -23,6 +23,15 @@ def test_a_mixed_load_survives_a_crash(own_cluster, shell):
     ElementTree.parse(chart)
 
 
+def test_a_paused_node_is_left_out_as_a_stopped_one_is(own_cluster):
+    own_cluster.json("pause", "n0")
+    code, _, err = own_cluster.run("load", "--nodes", "n0")
+    assert (code, "evmesh resume n0" in err) == (1, True)
+    report = own_cluster.json("load", "transfers", "--rate", "30", "--for", "1s", "--senders", "3")
+    assert {node["name"]: node["submitted"] for node in report["nodes"]} == dict.fromkeys(("n1", "n2", "n3"), 10)
+    assert (report["final"], report["resent"]) == (30, 0)
+
+
 def test_blocks_on_demand_come_faster_than_the_tester_looks(shell):
     report = shell.up("--dev", block_time=None).json("load", "transfers", "--rate", "100", "--for", "2s")
     assert (report["sent"], report["final"]) == (200, 200)

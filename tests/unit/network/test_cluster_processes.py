@@ -10,7 +10,7 @@ import time
 import pytest
 
 from evmesh.network.call_stack import RunStacks
-from evmesh.network.client import NodeClient, NodeUnreachable
+from evmesh.network.client import NodeClient, NodeUnreachable, ask_all
 from evmesh.network.cluster import process
 from evmesh.network.cluster.fork_server import load_entry
 from evmesh.network.cluster.observer import clients_of, compare, observe
@@ -208,9 +208,16 @@ def test_comparison_is_at_one_height_and_names_who_is_silent(make_run, stand_in,
     assert (comparison.height, comparison.agree) == (5, True)
     assert [reading.head for reading in comparison.readings] == [5, 6]
     process.kill_all([records["n1"]])
-    comparison = compare(clients, [])
+    asked = []
+
+    def ask(whom, question):
+        asked.extend(client.name for client in whom)
+        return ask_all(whom, question)
+
+    comparison = compare(clients, [], ask=ask)
     assert not comparison.agree
     assert comparison.differing() == ["n1"]
+    assert asked.count("n1") == 1, "each request to a paused node takes the whole time limit"
     supervisor.stop()
     with pytest.raises(Failure, match="no node answers"):
         compare(clients, [])
