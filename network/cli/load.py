@@ -157,7 +157,7 @@ def _show(out: Output, report: Report) -> None:
     )
     out.line(f"throughput {report.included_per_s:g} tx/s, {report.gas_per_s / 1e6:.2f} Mgas/s")
     if report.resent:
-        out.line(f"{report.resent} were sent again after a node did not respond")
+        out.line(f"sent again {report.resent} times, because a node did not respond")
     out.line()
     rows = [
         ["answered", *_cells(report.submit_ms)],

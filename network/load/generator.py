@@ -16,6 +16,7 @@ import random
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from itertools import cycle
 from typing import Any, Final
 
 import aiohttp
@@ -26,7 +27,7 @@ from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.hexadecimal import to_data
 
 CONNECTIONS: Final = 64
-"""The maximum number of connections to each node. Further requests wait, which counts as latency."""
+"""How many transactions are on their way to one node at most. Further ones wait, which counts as latency."""
 REQUEST_SECONDS: Final = 10.0
 RETRY_SECONDS: Final = 0.25
 RETRIES: Final = 40
@@ -78,9 +79,22 @@ class LoadClient:
         self._session = session
         self.away_at = 0.0
         """When it last did not answer, in monotonic seconds; 0 if it always has."""
+        # not one semaphore: from Python 3.12 on, cancelling those that wait for it takes quadratic time
+        self._lanes = cycle([asyncio.Lock() for _ in range(CONNECTIONS)])
+
+    async def send_in_turn(self, raw: str) -> None:
+        """Send a transaction when its turn comes. Raises Unreachable, Refused.
+
+        It waits for as long as the node answers, because sending it again would only add to the work of a slow node.
+        """
+        asked = time.monotonic()
+        async with next(self._lanes):
+            if self.away_at > asked:
+                raise Unreachable("the node did not answer an earlier request")
+            await self.call("eth_sendRawTransaction", raw)
 
     async def call(self, method: str, *parameters: Any) -> Any:
-        """Make a call and return its result. Raises Unreachable, Refused."""
+        """Make a call at once, and return its result. Raises Unreachable, Refused."""
         request = {"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}
         try:
             async with self._session.post(self._url, json=request) as response:
@@ -96,9 +110,9 @@ class LoadClient:
 
 
 def open_session() -> aiohttp.ClientSession:
-    """An HTTP session with enough connections to each node."""
+    """An HTTP session without a limit of connections, so that a ChainWatch never waits behind transactions."""
     return aiohttp.ClientSession(
-        connector=aiohttp.TCPConnector(limit=0, limit_per_host=CONNECTIONS),
+        connector=aiohttp.TCPConnector(limit=0),
         timeout=aiohttp.ClientTimeout(total=REQUEST_SECONDS),
     )
 
@@ -192,7 +206,7 @@ class Generator:
         for attempt in range(RETRIES):
             client = self._clients[(shot.node + attempt) % len(self._clients)]
             try:
-                await client.call("eth_sendRawTransaction", text)
+                await client.send_in_turn(text)
             except Unreachable as error:
                 shot.resent += 1
                 shot.refusal = f"nobody answers: {error}"

@@ -98,6 +98,7 @@ class Report:
     lost: int
     """The number that were accepted but are in no block at the end."""
     resent: int
+    """How often transactions were sent again. One transaction can count several times."""
     refusals: dict[str, int]
     included_per_s: float
     gas_per_s: float

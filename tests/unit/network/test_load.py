@@ -11,7 +11,7 @@ from aiohttp import web
 from evmesh.network.accounts import derive_accounts
 from evmesh.network.load.chain_watch import ChainWatch, SeenBlock
 from evmesh.network.load.contracts import bundled
-from evmesh.network.load.generator import Generator, LoadClient, Pace, Shot, Target, open_session
+from evmesh.network.load.generator import CONNECTIONS, Generator, LoadClient, Pace, Shot, Target, open_session
 from evmesh.network.load.plot import Mark, nice_step, plot
 from evmesh.network.load.report import Latency, make_report, quantile
 from evmesh.network.load.workloads import KINDS, SENDER_PATH, blobs, compute, deploys, signed, transfers
@@ -93,6 +93,67 @@ async def test_a_late_generator_sends_while_it_signs():
         await generator.run()
     assert len(signed_at_arrival) == pace.count
     assert max(made - arrived for arrived, made in enumerate(signed_at_arrival)) < pace.count // 4
+
+
+async def test_waiting_for_a_connection_is_latency_and_no_reason_to_send_again(monkeypatch):
+    monkeypatch.setattr("evmesh.network.load.generator.CONNECTIONS", 2)
+    monkeypatch.setattr("evmesh.network.load.generator.REQUEST_SECONDS", 3.0)
+    arrived = []
+
+    async def answer(method, params):
+        arrived.append(params[0])
+        await asyncio.sleep(0.1)  # four seconds for all
+        return "0x00"
+
+    async with StandIn(answer).serve() as client:
+        generator = Generator([client], SENDERS, [("transfers", transfers())], 1337, Pace(8000, 0.01))
+        await generator.run()
+    assert (len(arrived), sum(shot.resent for shot in generator.shots)) == (80, 0)
+
+
+async def test_the_watch_does_not_wait_behind_the_transactions():
+    busy, looked = asyncio.Event(), asyncio.Event()
+    held = []
+
+    async def answer(method, params):
+        if method == "eth_sendRawTransaction":
+            held.append(params[0])
+            if len(held) == CONNECTIONS:
+                busy.set()
+            await looked.wait()
+        return "0x7"
+
+    async with StandIn(answer).serve() as client:
+        generator = Generator([client], SENDERS, [("transfers", transfers())], 1337, Pace(2000 * CONNECTIONS, 0.001))
+        sending = asyncio.create_task(generator.run())
+        await busy.wait()
+        try:
+            assert await client.call("eth_blockNumber") == "0x7"
+            assert len(held) == CONNECTIONS
+        finally:
+            looked.set()
+            await sending
+
+
+async def test_transactions_that_wait_for_a_node_go_to_the_next_one_when_it_is_silent(monkeypatch):
+    monkeypatch.setattr("evmesh.network.load.generator.CONNECTIONS", 2)
+    monkeypatch.setattr("evmesh.network.load.generator.REQUEST_SECONDS", 3.0)
+    ended = asyncio.Event()
+    unanswered = []
+
+    async def hold(method, params):
+        unanswered.append(params[0])
+        await ended.wait()
+
+    async def take(method, params):
+        return "0x00"
+
+    async with StandIn(hold).serve() as silent, StandIn(take).serve() as other:
+        generator = Generator([silent, other], SENDERS[:1], [("transfers", transfers())], 1337, Pace(1000, 0.01))
+        await generator.run()
+        ended.set()
+    assert len(unanswered) == 2, "each further request would take the whole time limit"
+    assert all(shot.acknowledged for shot in generator.shots)
 
 
 def test_a_refused_nonce_is_used_again():
