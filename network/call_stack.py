@@ -12,7 +12,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from evmesh.network.client import NodeUnreachable
-from evmesh.network.cluster.observer import clients_of
+from evmesh.network.cluster.observer import clients_of, states_of
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import Failure
 from evmesh.network.findings import Ask
@@ -98,9 +98,11 @@ class RunStacks:
         return self._stacks.explain(calls)
 
     def _ask(self, method: str, *parameters: Any) -> Any:
+        states = states_of(self._run)
         for client in self._clients:
-            with suppress(NodeUnreachable):
-                return client.call(method, *parameters)
+            if states[client.name] != "paused":
+                with suppress(NodeUnreachable):
+                    return client.call(method, *parameters)
         return None
 
 

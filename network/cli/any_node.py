@@ -10,7 +10,7 @@ from typing import Any
 
 from evmesh.network.client import NodeClient, RpcError
 from evmesh.network.cluster import run_directory
-from evmesh.network.cluster.observer import states_of
+from evmesh.network.cluster.observer import refuse_paused, states_of
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import BadInput, Failure
 from evmesh.network.faults.kinds import bug_of
@@ -50,6 +50,7 @@ def any_node(
         if node.name == text:
             if node.name not in run.running():
                 return _stopped(run.node_dir(node.name), node.name, stack)
+            refuse_paused(run, node.name)
             folder = run.node_dir(node.name)
             answering = NodeClient(node.url, node.name)
             more = None if client_rpc is None else NodeClient(client_rpc)

@@ -12,6 +12,7 @@ from evmesh.network.cli.on_network import on_network
 from evmesh.network.cli.output import Output
 from evmesh.network.cluster import fault_words, lies
 from evmesh.network.cluster.fault_board import read_board
+from evmesh.network.cluster.observer import running_clients
 from evmesh.network.cluster.reports import listed, take_reports
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import BadInput
@@ -88,6 +89,6 @@ def _wait_evidence(run: RunDirectory, node: str, known: dict[str, int], deadline
     """The nodes with new evidence against the node. Waits until all have it, or until the deadline."""
     while True:
         seen = [name for name, count in _evidence(run, node).items() if count > known.get(name, 0)]
-        if len(seen) == len(run.running()) - 1 or time.monotonic() > deadline:
+        if all(client.name in (node, *seen) for client in running_clients(run)) or time.monotonic() > deadline:
             return seen
         time.sleep(0.2)

@@ -220,9 +220,7 @@ def watch(
             else:
                 out.record(content)
             if comparison.conflict or (once and not comparison.agree):
-                raise Disagreement(
-                    f"{', '.join(comparison.differing())} differ at block #{comparison.height}", "evmesh status"
-                )
+                raise Disagreement(comparison.complaint(), "evmesh status")
             if once:
                 return
             time.sleep(interval)
@@ -235,7 +233,7 @@ def _comparison_table(wanted: FunctionCall, comparison: Comparison) -> tuple[lis
         value = ", ".join(show_value(value) for value in _values(wanted, reading.values[0])) if reading.values else "-"
         root = shorten(reading.state_root) if reading.state_root else reading.problem or "-"
         rows.append([reading.name, shown(reading.head), value, root])
-    note = "✔ all agree" if comparison.agree else f"✘ {', '.join(comparison.differing())} differ"
+    note = "✔ all agree" if comparison.agree else f"✘ {comparison.complaint()}"
     return ["node", "head", f"{wanted.function.name}()", f"state root #{comparison.height}"], rows, note
 
 

@@ -15,7 +15,7 @@ from evmesh.network.cluster import aftermath, fault_hands
 from evmesh.network.cluster.branch_watch import watch
 from evmesh.network.cluster.fault_board import ActiveFault, read_board
 from evmesh.network.cluster.fault_words import action, check_sides, node_list, quorum_words, require_links
-from evmesh.network.cluster.observer import clients_of
+from evmesh.network.cluster.observer import running_clients
 from evmesh.network.cluster.reports import braced
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import BadInput
@@ -110,7 +110,7 @@ def heal(run: RunDirectory, out: Output, everything: bool, no_wait: bool, timeou
 
     Use evmesh restart for killed nodes.
     """
-    clients = [] if no_wait else clients_of(run.network(), 5.0)
+    clients = [] if no_wait else running_clients(run, 5.0)
     try:
         branches = watch(clients)
         healed, left = fault_hands.heal(run, everything)

@@ -206,7 +206,7 @@ def _judge(run: RunDirectory, clients: list[NodeClient], report: Report) -> None
     states = states_of(run)  # a node may have been paused during the load
     comparison = compare([client for client in clients if states[client.name] != "paused"], [], "finalized")
     if comparison.conflict:
-        raise Disagreement(f"{', '.join(comparison.differing())} differ at block #{comparison.height}", "evmesh bisect")
+        raise Disagreement(comparison.complaint(), "evmesh bisect")
     if report.lost or (report.final < report.accepted):
         raise TimedOut(
             f"{report.lost} of {report.accepted} accepted transactions are in no block, "

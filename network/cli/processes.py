@@ -10,8 +10,9 @@ from evmesh.network.cli.completing import node_names
 from evmesh.network.cli.group import timeout_option
 from evmesh.network.cli.on_network import on_network
 from evmesh.network.cli.output import Output, seconds
-from evmesh.network.client import NodeClient
+from evmesh.network.client import NodeClient, ask_all
 from evmesh.network.cluster import fault_hands, fault_words
+from evmesh.network.cluster.observer import running_clients
 from evmesh.network.cluster.process import ProcessRecord
 from evmesh.network.cluster.readiness import wait_height
 from evmesh.network.cluster.run_directory import RunDirectory
@@ -117,7 +118,6 @@ def restart(
         fault_hands.stop(run, node)
     if sync is not None:
         run.set_sync(node, sync)
-    others = [other for other in run.network().nodes if other.name != node and other.name in run.running()]
     began = time.monotonic()
     bug_file = run.bug_file(node)
     if mutate is None:
@@ -127,13 +127,14 @@ def restart(
     record = fault_hands.start(run, node, timeout)
     client = NodeClient(entry.url, node)
     first = client.block_number()
-    head = 0
-    if others and not no_wait:
-        head = max(NodeClient(other.url, other.name).block_number() for other in others)
+    others = [] if no_wait else [other for other in running_clients(run) if other.name != node]
+    heads = [answer for answer in ask_all(others, lambda other: other.block_number()) if isinstance(answer, int)]
+    head = max(heads, default=0)
+    if heads:
         wait_height(client, head, timeout)
     synced = max(0, head - first)
     took = time.monotonic() - began
-    caught_up = f", caught up {synced} blocks to #{head}" if others and not no_wait else ""
+    caught_up = f", caught up {synced} blocks to #{head}" if heads else ""
     out.line(f"{node} runs again (pid {record.pid}){caught_up} in {seconds(took)}")
     out.document({"node": node, "pid": record.pid, "synced_blocks": synced, "head": head, "seconds": round(took, 3)})
 

@@ -9,9 +9,9 @@ from typing import Any, Final
 from evmesh.network.accounts import Account, checksum_address, parse_address
 from evmesh.network.amounts import unquoted
 from evmesh.network.client import NodeClient
-from evmesh.network.cluster.observer import states_of
+from evmesh.network.cluster.observer import refuse_paused, states_of
 from evmesh.network.cluster.run_directory import NetworkFile, RunDirectory
-from evmesh.network.failures import BadInput, Failure
+from evmesh.network.failures import BadInput
 from evmesh.network.load.contracts import Function, bundled, find_function, functions_of, parse_signature
 from evmesh.network.provision import funded_accounts
 from evmesh.network.user_files import read_text
@@ -70,13 +70,12 @@ def target_of(run: RunDirectory, network: NetworkFile, text: str) -> Address:
 
 def client_of(run: RunDirectory, network: NetworkFile, name: str | None) -> NodeClient:
     """The client of a node, by default the first running one. Raises BadInput, or Failure for a paused node."""
-    states = states_of(run)
     if name is None:
+        states = states_of(run)
         node = next((node for node in network.nodes if states[node.name] == "running"), network.nodes[0])
     else:
         node = run.node(name)
-        if states[name] == "paused":
-            raise Failure(f"{name} is paused", f"continue it with: evmesh resume {name}")
+        refuse_paused(run, name)
     return NodeClient(node.url, node.name)
 
 

@@ -15,9 +15,9 @@ from evmesh.network.call_stack import with_stack
 from evmesh.network.cli.group import follow_options, gas_option, json_option, network_option, signer_options
 from evmesh.network.cli.output import Output, seconds
 from evmesh.network.cli.resolve import account_of, client_of, target_of
-from evmesh.network.client import NodeClient, RpcError, call_request
+from evmesh.network.client import RpcError, call_request
 from evmesh.network.cluster import run_directory
-from evmesh.network.cluster.observer import clients_of, states_of
+from evmesh.network.cluster.observer import running_clients
 from evmesh.network.failures import BadInput, Failure, Interrupted
 from evmesh.network.wallet import (
     Inclusion,
@@ -110,7 +110,7 @@ class Desk:
             client.send_raw(transaction.encode())
             stands = "sent, still pending"
             add(transaction_hash)
-            known = nodes_that_know(self._awake(), transaction_hash, _PENDING_SECONDS)
+            known = nodes_that_know(running_clients(self.run, 5.0), transaction_hash, _PENDING_SECONDS)
             if known:
                 add(f"pending on {','.join(known)} ({seconds(max(known.values()))})")
             if self._wait == "none":
@@ -155,10 +155,6 @@ class Desk:
                 raise
             request = order.request(self.account)
             raise with_stack(failure, self.run, self.client.call, "debug_traceCall", request, "pending") from None
-
-    def _awake(self) -> list[NodeClient]:
-        states = states_of(self.run)
-        return [client for client in clients_of(self.network, 5.0) if states[client.name] == "running"]
 
     def _reason(self, order: Order, inclusion: Inclusion) -> str:
         """The reason of a revert, by calling the same again on the state before its block.

@@ -54,6 +54,18 @@ def states_of(run: RunDirectory) -> dict[str, str]:
     }
 
 
+def running_clients(run: RunDirectory, timeout_seconds: float = 30.0) -> list[NodeClient]:
+    """A client for each node that is neither stopped nor paused. A paused one would take the whole time limit."""
+    states = states_of(run)
+    return [client for client in clients_of(run.network(), timeout_seconds) if states[client.name] == "running"]
+
+
+def refuse_paused(run: RunDirectory, name: str) -> None:
+    """Raises Failure if a node that a user has named is paused."""
+    if states_of(run)[name] == "paused":
+        raise Failure(f"{name} is paused", f"continue it with: evmesh resume {name}")
+
+
 def observe(run: RunDirectory, timeout_seconds: float = 3.0) -> list[NodeStatus]:
     """The status of all nodes, requested at the same time."""
     network = run.network()
@@ -145,6 +157,13 @@ class Comparison:
         """The nodes that did not answer, or have other values than most."""
         most = self.majority
         return [reading.name for reading in self.readings if reading.problem or reading.compared != most]
+
+    def complaint(self) -> str:
+        """Which nodes have other values than most, and which did not answer."""
+        silent = [reading.name for reading in self.readings if reading.problem]
+        other = [name for name in self.differing() if name not in silent]
+        parts = [f"{', '.join(other)} differ at block #{self.height}"] if other else []
+        return "; ".join([*parts, f"no answer from {', '.join(silent)}"] if silent else parts)
 
     @property
     def agree(self) -> bool:

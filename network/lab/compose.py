@@ -178,7 +178,7 @@ class ComposeNet(Net):
             if check and len(self.running) > 1 and not self._groups:
                 found = self.compare(tag="finalized")
                 if not found.agree:
-                    raise Failure(f"{', '.join(found.differing())} differ at block #{found.height}")
+                    raise Failure(found.complaint())
         finally:
             for node in self.nodes:
                 node.client.close()

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from evmesh.network.cluster import companion
+from evmesh.network.cluster.observer import running_clients
 from evmesh.network.cluster.readiness import wait_height, wait_until
 from evmesh.network.cluster.run_directory import RunDirectory
 from tests.platforms import needs_linux
@@ -122,6 +123,17 @@ def test_kill_pause_and_restart_are_told_apart(cluster, load_on):
         goes_on(cluster, ("n0", "n1", "n2", "n3"))
         assert on(cluster) == []
     load.check_nothing_lost()
+
+
+def test_commands_do_not_wait_for_a_paused_node(own_cluster):
+    own_cluster.json("deploy", "Counter")
+    own_cluster.json("pause", "n0")
+    code, _, err = own_cluster.run("watch", "Counter.number", "--once")
+    assert (code, "error: no answer from n0" in err) == (3, True)
+    assert own_cluster.json("restart", "n1")["head"] > 0
+    code, _, err = own_cluster.run("bisect", "n0", "n1")
+    assert (code, "evmesh resume n0" in err) == (1, True)
+    assert [client.name for client in running_clients(RunDirectory(own_cluster.run_dir))] == ["n1", "n2", "n3"]
 
 
 def test_the_link_process_may_die_too(cluster):
