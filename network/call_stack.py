@@ -12,7 +12,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from evmesh.network.client import NodeUnreachable
-from evmesh.network.cluster.observer import clients_of, states_of
+from evmesh.network.cluster.observer import clients_of, paused_nodes
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import Failure
 from evmesh.network.findings import Ask
@@ -98,9 +98,9 @@ class RunStacks:
         return self._stacks.explain(calls)
 
     def _ask(self, method: str, *parameters: Any) -> Any:
-        states = states_of(self._run)
+        paused = paused_nodes(self._run)
         for client in self._clients:
-            if states[client.name] != "paused":
+            if client.name not in paused:
                 with suppress(NodeUnreachable):
                     return client.call(method, *parameters)
         return None

@@ -18,7 +18,7 @@ from evmesh.network.cli.quantities import duration_ms
 from evmesh.network.client import NodeClient
 from evmesh.network.cluster import companion, run_directory
 from evmesh.network.cluster.fault_words import node_list
-from evmesh.network.cluster.observer import compare, states_of
+from evmesh.network.cluster.observer import compare, paused_nodes, running_clients
 from evmesh.network.cluster.plan_player import Step, play
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import BadInput, Disagreement, Failure, TimedOut
@@ -88,14 +88,12 @@ def load(
     faults = Plan() if plan is None else read_plan(plan)
     faults.check_names(run.node_names())
     network = run.network()
-    chosen_nodes = _running_nodes(run, node_names)
-    entries = [node for node in network.nodes if node.name in chosen_nodes]
-    clients = [NodeClient(node.url, node.name) for node in entries]
+    clients = _chosen_clients(run, node_names)
     out.progress(f"giving ether to {senders} senders, and deploying the contracts")
     stage = Stage(clients, funded_accounts(network), network.chain_id, _sender_seed(network.mnemonic, seed))
     accounts = stage.senders(senders)
     draws = [(kind, stage.draw(kind, accounts)) for kind in chosen]
-    targets = [Target(node.name, node.url) for node in entries]
+    targets = [Target(client.name, client.url) for client in clients]
     marks: list[Mark] = []
 
     def note_step(step: Step) -> None:
@@ -131,13 +129,12 @@ def load(
     _judge(run, clients, report)
 
 
-def _running_nodes(run: RunDirectory, node_names: str) -> list[str]:
+def _chosen_clients(run: RunDirectory, node_names: str) -> list[NodeClient]:
     """The nodes of ``--nodes`` that are neither stopped nor paused. Raises Failure if there is none."""
-    states = states_of(run)
     named = node_list(run, node_names)
-    if running := [name for name in named if states[name] == "running"]:
-        return running
-    paused = next((name for name in named if states[name] == "paused"), None)
+    if clients := [client for client in running_clients(run) if client.name in named]:
+        return clients
+    paused = next((name for name in paused_nodes(run) if name in named), None)
     hint = "evmesh restart NODE starts one" if paused is None else f"continue one with: evmesh resume {paused}"
     raise Failure(f"none of {node_names} is running", hint)
 
@@ -203,8 +200,8 @@ def _time(milliseconds: float | None) -> str:
 def _judge(run: RunDirectory, clients: list[NodeClient], report: Report) -> None:
     """Raises Disagreement, TimedOut or Failure if the load has failed."""
     companion.check_verdict(run)
-    states = states_of(run)  # a node may have been paused during the load
-    comparison = compare([client for client in clients if states[client.name] != "paused"], [], "finalized")
+    paused = paused_nodes(run)  # a user may have paused a node during the load
+    comparison = compare([client for client in clients if client.name not in paused], [], "finalized")
     if comparison.conflict:
         raise Disagreement(comparison.complaint(), "evmesh bisect")
     if report.lost or (report.final < report.accepted):

@@ -54,15 +54,21 @@ def states_of(run: RunDirectory) -> dict[str, str]:
     }
 
 
+def paused_nodes(run: RunDirectory) -> list[str]:
+    """The nodes that a user has paused. Slow nodes and snapshots pause them only for moments, and do not count."""
+    board = read_board(run.path)
+    return [name for name, record in run.running().items() if board.on_node(name, "pause") and record.paused]
+
+
 def running_clients(run: RunDirectory, timeout_seconds: float = 30.0) -> list[NodeClient]:
     """A client for each node that is neither stopped nor paused. A paused one would take the whole time limit."""
-    states = states_of(run)
-    return [client for client in clients_of(run.network(), timeout_seconds) if states[client.name] == "running"]
+    awake = run.running().keys() - paused_nodes(run)
+    return [client for client in clients_of(run.network(), timeout_seconds) if client.name in awake]
 
 
 def refuse_paused(run: RunDirectory, name: str) -> None:
     """Raises Failure if a node that a user has named is paused."""
-    if states_of(run)[name] == "paused":
+    if name in paused_nodes(run):
         raise Failure(f"{name} is paused", f"continue it with: evmesh resume {name}")
 
 

@@ -4,8 +4,9 @@ import json
 
 import pytest
 
+from evmesh.network import snapshot
 from evmesh.network.cluster import companion
-from evmesh.network.cluster.observer import running_clients
+from evmesh.network.cluster.observer import refuse_paused, running_clients
 from evmesh.network.cluster.readiness import wait_height, wait_until
 from evmesh.network.cluster.run_directory import RunDirectory
 from tests.platforms import needs_linux
@@ -133,7 +134,10 @@ def test_commands_do_not_wait_for_a_paused_node(own_cluster):
     assert own_cluster.json("restart", "n1")["head"] > 0
     code, _, err = own_cluster.run("bisect", "n0", "n1")
     assert (code, "evmesh resume n0" in err) == (1, True)
-    assert [client.name for client in running_clients(RunDirectory(own_cluster.run_dir))] == ["n1", "n2", "n3"]
+    run = RunDirectory(own_cluster.run_dir)
+    with snapshot._standing_still(run):  # that pause ends by itself, so commands wait for it
+        refuse_paused(run, "n1")
+        assert [client.name for client in running_clients(run)] == ["n1", "n2", "n3"]
 
 
 def test_the_link_process_may_die_too(cluster):
