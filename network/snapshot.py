@@ -22,13 +22,14 @@ import signal
 import tarfile
 import tempfile
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import IO, Any, Final
 
-from evmesh.network.cluster import node_disk, process, run_directory
-from evmesh.network.cluster.process import send_signal
+from evmesh.network.cluster import companion, node_disk, process, run_directory
+from evmesh.network.cluster.fault_board import read_board
+from evmesh.network.cluster.process import ProcessRecord, send_signal
 from evmesh.network.cluster.run_directory import REMOTE_FOLDER, NetworkFile, RunDirectory
 from evmesh.network.failures import BadInput, Failure
 from evmesh.network.fork_source import SOURCE_FILE, Source
@@ -129,7 +130,15 @@ def _copy_remote(folder: Path, copy: Path) -> None:
 @contextlib.contextmanager
 def _standing_still(run: RunDirectory) -> Iterator[None]:
     """Pause all nodes of the network during the block. Nodes that were paused before stay paused."""
-    awake = [record for record in run.running().values() if not record.paused]
+    # the link process first, because it continues slow nodes again and again
+    links = companion.record_of(run, companion.COMPANION_LINKS) if read_board(run.path).has_slow_node else None
+    with _paused([] if links is None else [links]), _paused(run.running().values()):
+        yield
+
+
+@contextlib.contextmanager
+def _paused(records: Iterable[ProcessRecord]) -> Iterator[None]:
+    awake = [record for record in records if not record.paused]
     try:
         for record in awake:
             send_signal(record, signal.SIGSTOP)

@@ -107,9 +107,7 @@ def record_of(run: RunDirectory, name: str) -> ProcessRecord | None:
 
 def needs_link_process(run: RunDirectory) -> bool:
     """Whether the link process must run. A network without links needs it only while a node is slow."""
-    if links.Wiring.read(run.path) is not None:
-        return True
-    return any(fault.kind == "slow-node" for fault in read_board(run.path).faults)
+    return links.Wiring.read(run.path) is not None or read_board(run.path).has_slow_node
 
 
 def start(run: RunDirectory, name: str, server: WarmServer | None = None) -> ProcessRecord:

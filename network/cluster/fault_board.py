@@ -100,6 +100,11 @@ class Board:
         """The faults that continue. A lost disk is in the past, but the judge must know about it."""
         return [fault for fault in self.faults if fault.kind not in PAST]
 
+    @property
+    def has_slow_node(self) -> bool:
+        """Whether the link process pauses and continues some node."""
+        return any(fault.kind == "slow-node" for fault in self.faults)
+
     def on_node(self, node: str, kind: str) -> ActiveFault | None:
         """The latest fault of this kind on a node."""
         found = [fault for fault in self.faults if fault.kind == kind and fault.touches(node)]

@@ -70,7 +70,8 @@ def forget_votes(run: RunDirectory, node: str) -> int:
 def copy_database(run: RunDirectory, node: str, target: Path, stopped: bool = False) -> None:
     """Copy the database of a node as of its last commit. The node may run. Raises Failure.
 
-    ``stopped``: the process is paused (SIGSTOP), and may hold LMDB's lock. Nobody writes meanwhile.
+    ``stopped``: the process is paused (SIGSTOP), and may hold LMDB's lock. The copy does without the lock, so
+    it is valid only if nobody writes meanwhile.
     """
     import lmdb  # not at the top: each start of a network imports this module, and few break a disk
 
@@ -78,7 +79,10 @@ def copy_database(run: RunDirectory, node: str, target: Path, stopped: bool = Fa
     try:
         source = str(run.database_dir(node))
         with lmdb.open(source, readonly=True, create=False, lock=not stopped) as environment:
+            last_commit = environment.info()["last_txnid"]
             environment.copy(str(target), compact=True)
+            if stopped and environment.info()["last_txnid"] != last_commit:
+                raise Failure(f"{node} wrote to its database during the copy", "something resumed it; try again")
     except lmdb.Error as error:
         raise Failure(f"{node}'s database cannot be copied: {error}") from None
 

@@ -1,11 +1,18 @@
 """A running network saved, loaded beside itself, and continued: both go on from the same block."""
 
+import time
+from contextlib import contextmanager
+from types import SimpleNamespace
+
+import lmdb
 import pytest
 
+from evmesh.network import snapshot
 from evmesh.network.cluster.observer import clients_of
 from evmesh.network.cluster.readiness import wait_height, wait_until
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.cluster.supervisor import Supervisor
+from evmesh.network.failures import Failure
 
 pytestmark = pytest.mark.campaign
 
@@ -42,3 +49,38 @@ def test_a_network_goes_on_from_a_snapshot(shell, engine):
         copy.close()
     for run in (first.name, name):
         Supervisor(RunDirectory(shell.state / "evmesh" / run)).stop()
+
+
+def test_a_slow_node_stays_paused_during_a_snapshot(own_cluster):
+    own_cluster.json("slow", "n1", "--by", "20ms")
+    run = RunDirectory(own_cluster.run_dir)
+    record = run.record("n1")
+    with snapshot._standing_still(run):
+        for _ in range(100):
+            assert record.paused
+            time.sleep(0.005)
+    own_cluster.json("slow", "n1", "--clear")
+    slow = own_cluster.clients[1]
+    wait_height(slow, slow.block_number() + 2, 30)
+
+
+def test_a_snapshot_is_refused_if_a_node_writes_during_the_copy(own_cluster, monkeypatch, tmp_path):
+    run = RunDirectory(own_cluster.run_dir)
+    really_open = lmdb.open
+
+    @contextmanager
+    def open_and_resume(*words, **options):
+        with really_open(*words, **options) as environment:
+
+            def copy(*words, **options):
+                environment.copy(*words, **options)
+                for name in run.node_names():
+                    own_cluster.json("resume", name)
+                wait_height(own_cluster.clients[0], own_cluster.clients[0].block_number() + 1, 30)
+
+            yield SimpleNamespace(copy=copy, info=environment.info)
+
+    monkeypatch.setattr(lmdb, "open", open_and_resume)
+    with pytest.raises(Failure, match="n0 wrote to its database"):
+        snapshot.save(run, tmp_path / "torn.evmesh")
+    assert list(tmp_path.iterdir()) == []
