@@ -55,7 +55,16 @@ def forget(run: RunDirectory, node: str, kinds: Iterable[str]) -> list[ActiveFau
     gone = [fault for fault in before.faults if fault not in board.faults]
     if gone:
         carry_out(run, board)
+    if any(fault.kind == "slow-node" for fault in gone) and board.on_node(node, "pause") is None:
+        _continue(run, node)
     return gone
+
+
+def _continue(run: RunDirectory, node: str) -> None:
+    """Send SIGCONT to a node. A slow node needs it too if the link process has died while it held the node paused."""
+    record = run.record(node)
+    if record is not None:
+        send_signal(record, signal.SIGCONT)
 
 
 def running_node(run: RunDirectory, name: str) -> ProcessRecord:
@@ -97,10 +106,8 @@ def heal(run: RunDirectory, everything: bool = False) -> tuple[list[str], list[s
     carry_out(run, board)
     for fault in before.faults:
         for node in fault.action.targets if ends(fault) else ():
-            if fault.kind == "pause":
-                record = run.record(node)
-                if record is not None:
-                    send_signal(record, signal.SIGCONT)
+            if fault.kind in ("pause", "slow-node"):
+                _continue(run, node)
             elif fault.group is Group.CLOCK:
                 steer(run.node_dir(node) / CLOCK_FILE, 0, 0)
     healed = list(dict.fromkeys(str(fault) for fault in before.faults if ends(fault)))

@@ -226,3 +226,16 @@ def test_a_single_node_can_be_slow_although_it_has_no_links(shell):
     alone.close()
     shell.json("down", alone.name)
     assert links() is None
+
+
+@pytest.mark.parametrize("words", [("slow", "n0", "--clear"), ("heal", "--all")], ids=" ".join)
+def test_a_slow_node_runs_again_although_the_link_process_died_during_its_pause(shell, words):
+    alone = shell.up("--nodes", "1", "--no-page")
+    run = RunDirectory(alone.run_dir)
+    alone.json("slow", "n0", "--by", "60s")
+    wait_until(lambda: run.record("n0").paused, 20, "n0 to pause")
+    for name in (companion.COMPANION_JUDGE, companion.COMPANION_LINKS):  # the judge would restart the link process
+        companion.process.kill_all([companion.record_of(run, name)])
+    alone.json(*words)
+    assert not run.record("n0").paused
+    shell.json("down", alone.name)
