@@ -82,7 +82,9 @@ def copy_database(run: RunDirectory, node: str, target: Path, stopped: bool = Fa
             last_commit = environment.info()["last_txnid"]
             environment.copy(str(target), compact=True)
             if stopped and environment.info()["last_txnid"] != last_commit:
-                raise Failure(f"{node} wrote to its database during the copy", "something resumed it; try again")
+                raise Failure(
+                    f"{node} wrote to its database during the copy", "another command has resumed it; try again"
+                )
     except lmdb.Error as error:
         raise Failure(f"{node}'s database cannot be copied: {error}") from None
 

@@ -55,13 +55,13 @@ def states_of(run: RunDirectory) -> dict[str, str]:
 
 
 def paused_nodes(run: RunDirectory) -> list[str]:
-    """The nodes that a user has paused. Slow nodes and snapshots pause them only for moments, and do not count."""
+    """The nodes that a user has paused. The short pauses of a slow node or of a snapshot do not count."""
     board = read_board(run.path)
     return [name for name, record in run.running().items() if board.on_node(name, "pause") and record.paused]
 
 
 def running_clients(run: RunDirectory, timeout_seconds: float = 30.0) -> list[NodeClient]:
-    """A client for each node that is neither stopped nor paused. A paused one would take the whole time limit."""
+    """A client for each node that is neither stopped nor paused. A paused node would not answer."""
     awake = run.running().keys() - paused_nodes(run)
     return [client for client in clients_of(run.network(), timeout_seconds) if client.name in awake]
 
@@ -165,11 +165,12 @@ class Comparison:
         return [reading.name for reading in self.readings if reading.problem or reading.compared != most]
 
     def complaint(self) -> str:
-        """Which nodes have other values than most, and which did not answer."""
-        silent = [reading.name for reading in self.readings if reading.problem]
-        other = [name for name in self.differing() if name not in silent]
-        parts = [f"{', '.join(other)} differ at block #{self.height}"] if other else []
-        return "; ".join([*parts, f"no answer from {', '.join(silent)}"] if silent else parts)
+        """An error message: which nodes have other values than most, and which returned an error or nothing."""
+        failed = [reading.name for reading in self.readings if reading.problem]
+        others = [name for name in self.differing() if name not in failed]
+        parts = [f"{', '.join(others)} differ at block #{self.height}"] if others else []
+        parts += [f"no result from {', '.join(failed)}"] if failed else []
+        return "; ".join(parts)
 
     @property
     def agree(self) -> bool:

@@ -27,7 +27,7 @@ from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.hexadecimal import to_data
 
 CONNECTIONS: Final = 64
-"""How many transactions are on their way to one node at most. Further ones wait, which counts as latency."""
+"""The maximum number of connections for transactions to one node. Further ones wait, which counts as latency."""
 REQUEST_SECONDS: Final = 10.0
 RETRY_SECONDS: Final = 0.25
 RETRIES: Final = 40
@@ -79,16 +79,16 @@ class LoadClient:
         self._session = session
         self.away_at = 0.0
         """When it last did not answer, in monotonic seconds; 0 if it always has."""
-        # not one semaphore: from Python 3.12 on, cancelling those that wait for it takes quadratic time
-        self._lanes = cycle([asyncio.Lock() for _ in range(CONNECTIONS)])
+        # One lock for each connection. With a semaphore, Ctrl-C takes quadratic time in the queue on Python 3.13.
+        self._connection_locks = cycle([asyncio.Lock() for _ in range(CONNECTIONS)])
 
     async def send_in_turn(self, raw: str) -> None:
-        """Send a transaction when its turn comes. Raises Unreachable, Refused.
+        """Send a transaction when a connection is free. Raises Unreachable, Refused.
 
-        It waits for as long as the node answers, because sending it again would only add to the work of a slow node.
+        The wait has no time limit while the node answers, because a repeat would only give a slow node more work.
         """
         asked = time.monotonic()
-        async with next(self._lanes):
+        async with next(self._connection_locks):
             if self.away_at > asked:
                 raise Unreachable("the node did not answer an earlier request")
             await self.call("eth_sendRawTransaction", raw)
@@ -165,7 +165,7 @@ class Generator:
         try:
             for index in range(self._pace.count):
                 due = self.began + index / self._pace.per_second
-                # Yield even when late. Otherwise requests pile up unsent, time out, and are repeated for minutes.
+                # Yield even when late. Otherwise the loop sends nothing until it has signed all transactions.
                 await asyncio.sleep(max(0.0, due - time.monotonic()))
                 shot, raw = self._next(index, due)
                 task = asyncio.create_task(self._send(shot, raw))

@@ -130,7 +130,7 @@ def test_commands_do_not_wait_for_a_paused_node(own_cluster):
     own_cluster.json("deploy", "Counter")
     own_cluster.json("pause", "n0")
     code, _, err = own_cluster.run("watch", "Counter.number", "--once")
-    assert (code, "error: no answer from n0" in err) == (3, True)
+    assert (code, "error: no result from n0" in err) == (3, True)
     assert own_cluster.json("restart", "n1")["head"] > 0
     code, _, err = own_cluster.run("bisect", "n0", "n1")
     assert (code, "evmesh resume n0" in err) == (1, True)

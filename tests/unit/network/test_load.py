@@ -80,7 +80,6 @@ def test_no_answer_holds_up_the_next_transaction():
 
 
 async def test_a_late_generator_sends_while_it_signs():
-    """Otherwise its requests pile up, time out and are repeated, and it never catches up."""
     signed_at_arrival = []
 
     async def answer(method, params):
