@@ -10,7 +10,7 @@ import http.client
 import json
 import threading
 from collections.abc import Callable, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future
 from typing import Any, Final, TypeVar
 from urllib.parse import urlsplit
 
@@ -265,5 +265,15 @@ def ask_in_turn(clients: Sequence[NodeClient], question: Callable[[NodeClient], 
 
 def ask_all(clients: Sequence[NodeClient], question: Callable[[NodeClient], Any]) -> list[Any]:
     """Call ``question(client)`` for all nodes at the same time. If one fails, its answer is a Failure."""
-    with ThreadPoolExecutor(max_workers=max(1, min(len(clients), 16))) as pool:
-        return list(pool.map(guarded(question), clients))
+    answers: list[Future[Any]] = [Future() for _ in clients]
+
+    def ask(client: NodeClient, answer: Future[Any]) -> None:
+        try:
+            answer.set_result(guarded(question)(client))
+        except BaseException as error:
+            answer.set_exception(error)
+
+    for client, answer in zip(clients, answers, strict=True):
+        # not in a pool: after Ctrl-C, Python would wait for its threads, and so for a node that does not answer
+        threading.Thread(target=ask, args=(client, answer), daemon=True).start()
+    return [answer.result() for answer in answers]

@@ -1,12 +1,16 @@
 """The JSON-RPC client against small real HTTP servers, well and badly behaved."""
 
 import json
+import signal
+import subprocess
+import sys
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
 from evmesh.network.client import NodeClient, NodeUnreachable, RpcError, ask_all
+from evmesh.network.cluster.readiness import wait_until
 from evmesh.network.failures import BadInput, Failure
 
 
@@ -79,6 +83,31 @@ def test_several_closed_connections_are_no_reason_to_give_up(serve):
     ask_all([client, client], lambda one: one.call("together"))
     assert client.block_number() == 1
     client.close()
+
+
+INTERRUPTED = """
+import signal, threading
+from evmesh.network.client import ask_all
+signal.signal(signal.SIGINT, signal.default_int_handler)
+def question(client):
+    signal.pthread_kill(threading.main_thread().ident, signal.SIGINT)
+    threading.Event().wait()
+ask_all([None], question)
+"""
+
+
+def test_ctrl_c_does_not_wait_for_a_node_that_never_answers():
+    asking = subprocess.Popen([sys.executable, "-c", INTERRUPTED], stderr=subprocess.DEVNULL)
+    try:
+        wait_until(lambda: asking.poll() is not None, 10, "the program has ended")
+    finally:
+        asking.kill()
+    assert asking.wait() == -signal.SIGINT
+
+
+def test_an_error_that_is_no_failure_reaches_the_caller():
+    with pytest.raises(ZeroDivisionError):
+        ask_all([1, 0], lambda number: 1 / number)
 
 
 def test_errors_carry_code_and_revert_data(serve):
