@@ -18,23 +18,20 @@ import json
 import os
 import re
 import shutil
-import signal
 import tarfile
 import tempfile
 import time
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import IO, Any, Final
 
-from evmesh.network.cluster import companion, node_disk, process, run_directory
+from evmesh.network.cluster import companion, node_disk, run_directory, standstill
 from evmesh.network.cluster.fault_board import read_board
-from evmesh.network.cluster.process import ProcessRecord, send_signal
 from evmesh.network.cluster.run_directory import REMOTE_FOLDER, NetworkFile, RunDirectory
 from evmesh.network.failures import BadInput, Failure
 from evmesh.network.fork_source import SOURCE_FILE, Source
 from evmesh.network.manifest import Manifest
-from evmesh.network.patience import patient
 from evmesh.network.provision import choose_links, choose_places
 from evmesh.node.chain.pinned_facts import FACTS_FOLDER
 from evmesh.node.pool_journal import FILE_NAME as JOURNAL_FILE
@@ -53,7 +50,6 @@ SMALL_BYTES_MAX: Final = 256 * 1024 * 1024
 """The limit for all files except databases. A genesis file can be large."""
 DATABASE_BYTES_MAX: Final = 1 << 40
 COMPRESSION: Final = 3
-PAUSE_SECONDS: Final = 5.0
 
 
 def save(run: RunDirectory, target: Path) -> dict[str, Any]:
@@ -132,25 +128,8 @@ def _standing_still(run: RunDirectory) -> Iterator[None]:
     """Pause all nodes of the network during the block. Nodes that were paused before stay paused."""
     # the link process first, because it continues slow nodes again and again
     links = companion.record_of(run, companion.COMPANION_LINKS) if read_board(run.path).has_slow_node else None
-    with _paused([] if links is None else [links]), _paused(run.running().values()):
+    with standstill.paused([] if links is None else [links]), standstill.paused(run.running().values()):
         yield
-
-
-@contextlib.contextmanager
-def _paused(records: Iterable[ProcessRecord]) -> Iterator[None]:
-    awake = [record for record in records if not record.paused]
-    try:
-        for record in awake:
-            send_signal(record, signal.SIGSTOP)
-        deadline = time.monotonic() + patient(PAUSE_SECONDS)
-        while any(record.alive and not record.paused for record in awake):
-            if time.monotonic() > deadline:
-                raise Failure("the nodes did not pause", "the machine may be overloaded; try again")
-            time.sleep(process.POLL_SECONDS / 10)
-        yield
-    finally:
-        for record in awake:
-            send_signal(record, signal.SIGCONT)
 
 
 def _head(folder: Path) -> dict[str, Any] | None:

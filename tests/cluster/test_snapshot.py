@@ -1,5 +1,8 @@
 """A running network saved, loaded beside itself, and continued: both go on from the same block."""
 
+import signal
+import subprocess
+import sys
 import time
 from contextlib import contextmanager
 from types import SimpleNamespace
@@ -8,6 +11,7 @@ import lmdb
 import pytest
 
 from evmesh.network import snapshot
+from evmesh.network.cluster import companion
 from evmesh.network.cluster.observer import clients_of
 from evmesh.network.cluster.readiness import wait_height, wait_until
 from evmesh.network.cluster.run_directory import RunDirectory
@@ -62,6 +66,28 @@ def test_a_slow_node_stays_paused_during_a_snapshot(own_cluster):
     own_cluster.json("slow", "n1", "--clear")
     slow = own_cluster.clients[1]
     wait_height(slow, slow.block_number() + 2, 30)
+
+
+KILLED_IN_THE_COPY = """
+import os, signal, sys
+from pathlib import Path
+from evmesh.network import snapshot
+from evmesh.network.cluster import node_disk, run_directory
+node_disk.copy_database = lambda *words, **options: os.kill(os.getpid(), signal.SIGKILL)
+snapshot.save(run_directory.RunDirectory(Path(sys.argv[1])), Path(sys.argv[2]))
+"""
+
+
+def test_the_network_goes_on_if_a_snapshot_is_killed(own_cluster, tmp_path):
+    own_cluster.json("slow", "n1", "--by", "20ms")
+    own_cluster.json("pause", "n3")
+    run = RunDirectory(own_cluster.run_dir)
+    saving = subprocess.run([sys.executable, "-c", KILLED_IN_THE_COPY, run.path, tmp_path / "lost.evmesh"], check=False)
+    assert saving.returncode == -signal.SIGKILL
+    paused = [run.record("n0"), run.record("n2"), companion.record_of(run, companion.COMPANION_LINKS)]
+    wait_until(lambda: not any(record.paused for record in paused), 10, "all have continued")
+    wait_height(own_cluster.clients[0], own_cluster.clients[0].block_number() + 2, 30)
+    assert run.record("n3").paused
 
 
 def test_a_snapshot_is_refused_if_a_node_writes_during_the_copy(own_cluster, monkeypatch, tmp_path):
