@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+import re
 import threading
+from collections import Counter
+from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
@@ -17,11 +20,15 @@ from evmesh.network.cli.progress import progress
 from evmesh.network.cli.quantities import duration_ms
 from evmesh.network.client import NodeClient
 from evmesh.network.cluster import companion, run_directory
+from evmesh.network.cluster.fault_board import read_board
+from evmesh.network.cluster.fault_hands import spoiled_by
 from evmesh.network.cluster.fault_words import node_list
 from evmesh.network.cluster.observer import compare, paused_nodes, running_clients
 from evmesh.network.cluster.plan_player import Step, play
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import BadInput, Disagreement, Failure, TimedOut
+from evmesh.network.faults.kinds import Group
+from evmesh.network.faults.link_faults import cut_links
 from evmesh.network.faults.vocabulary import Plan, read_plan
 from evmesh.network.load.generator import Pace, Target
 from evmesh.network.load.plot import Mark, plot
@@ -90,9 +97,13 @@ def load(
     network = run.network()
     clients = _chosen_clients(run, node_names)
     out.progress(f"giving ether to {senders} senders, and deploying the contracts")
-    stage = Stage(clients, funded_accounts(network), network.chain_id, _sender_seed(network.mnemonic, seed))
+    best_first = _fewest_faults_first(run, clients)
+    stage = Stage(best_first, funded_accounts(network), network.chain_id, _sender_seed(network.mnemonic, seed))
     accounts = stage.senders(senders)
     draws = [(kind, stage.draw(kind, accounts)) for kind in chosen]
+    behind = ",".join(stage.wait_for_other_nodes())
+    if behind:
+        out.progress(f"warning: the setup has not reached {behind}, which may refuse the load's transactions")
     targets = [Target(client.name, client.url) for client in clients]
     marks: list[Mark] = []
 
@@ -126,7 +137,7 @@ def load(
         out.progress(f"chart written to {plot_file}")
     _show(out, report)
     out.document({**report.to_json(), "plan_failed": plan_failed})
-    _judge(run, clients, report)
+    _judge(run, clients, report, behind)
 
 
 def _chosen_clients(run: RunDirectory, node_names: str) -> list[NodeClient]:
@@ -137,6 +148,15 @@ def _chosen_clients(run: RunDirectory, node_names: str) -> list[NodeClient]:
     paused = next((name for name in paused_nodes(run) if name in named), None)
     hint = "evmesh restart NODE starts one" if paused is None else f"continue one with: evmesh resume {paused}"
     raise Failure(f"none of {node_names} is running", hint)
+
+
+def _fewest_faults_first(run: RunDirectory, clients: list[NodeClient]) -> list[NodeClient]:
+    """The nodes in the order of their cut links, then of their own faults, then of their spoiled links."""
+    names, faults = run.node_names(), read_board(run.path).lasting
+    cut = Counter(node for fault in faults for link in cut_links(fault.action, names) for node in link)
+    own = Counter(node for fault in faults if fault.group is not Group.LINK for node in fault.action.targets)
+    spoiled = Counter(node for fault in faults for link in spoiled_by(fault, names) for node in link)
+    return sorted(clients, key=lambda client: (cut[client.name], own[client.name], spoiled[client.name]))
 
 
 def _sender_seed(mnemonic: str, seed: int) -> bytes:
@@ -180,13 +200,22 @@ def _show(out: Output, report: Report) -> None:
             for node in report.nodes
         ],
     )
-    for reason, count in report.refusals.items():
+    for reason, count in _grouped(report.refusals):
         out.line(f"refused {count} times: {reason}")
     if report.was_late:
         out.line(
             f"warning: the load generator was late ({_time(report.start_late_ms.p99)} for one in a hundred): "
             "this machine cannot keep this rate"
         )
+
+
+def _grouped(refusals: Mapping[str, int]) -> list[tuple[str, int]]:
+    """Reasons that differ only in their numbers count as the first of them, or each transaction could get a line."""
+    first: dict[str, str] = {}
+    counts: Counter[str] = Counter()
+    for reason, count in refusals.items():
+        counts[first.setdefault(re.sub(r"0x[0-9a-fA-F]+|\d+", "", reason), reason)] += count
+    return counts.most_common()
 
 
 def _cells(latency: Latency) -> list[str]:
@@ -197,8 +226,8 @@ def _time(milliseconds: float | None) -> str:
     return "-" if milliseconds is None else seconds(milliseconds / 1000)
 
 
-def _judge(run: RunDirectory, clients: list[NodeClient], report: Report) -> None:
-    """Raises Disagreement, TimedOut or Failure if the load has failed."""
+def _judge(run: RunDirectory, clients: list[NodeClient], report: Report, behind: str) -> None:
+    """Raises Disagreement, TimedOut or Failure if the load has failed. ``behind``: the nodes without the setup."""
     companion.check_verdict(run)
     paused = paused_nodes(run)  # a user may have paused a node during the load
     comparison = compare([client for client in clients if client.name not in paused], [], "finalized")
@@ -211,4 +240,5 @@ def _judge(run: RunDirectory, clients: list[NodeClient], report: Report) -> None
             "evmesh status and evmesh why show the reason; --settle sets a longer time",
         )
     if not report.clean:
-        raise Failure(f"{report.refused} refused, {report.failed} failed", "try a lower --rate or more --senders")
+        hint = f"leave out {behind} with --nodes" if behind else "try a lower --rate or more --senders"
+        raise Failure(f"{report.refused} refused, {report.failed} failed", hint)

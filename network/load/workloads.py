@@ -18,7 +18,7 @@ from typing import Final
 from evmesh.network.abi import encode, selector
 from evmesh.network.accounts import Account, derive_accounts
 from evmesh.network.client import NodeClient, ask_all
-from evmesh.network.failures import Failure, TimedOut
+from evmesh.network.failures import Failure
 from evmesh.network.load.constant_blobs import constant_sidecar, hashes_of
 from evmesh.network.load.contracts import bundled
 from evmesh.network.wallet import SLOT_GAS, TOKEN_GAS, TRANSFER_GAS_LIMIT, Fees, build, wait_included
@@ -36,6 +36,8 @@ FUNDING: Final = 1000 * ETHER
 """The maximum for each sender."""
 TOKENS: Final = 10**24
 SETUP_SECONDS: Final = 60.0
+SPREAD_SECONDS: Final = 10.0
+"""The time that the other nodes have to get the blocks with the setup."""
 COMPUTE_GAS: Final = 10_000_000
 """The call uses nearly all of it, so 20 calls fill a block of 200 M gas."""
 COUNTER_GAS: Final = 1_500_000
@@ -122,11 +124,16 @@ class Stage:
     """Makes the accounts and contracts that a load needs, with the network's funded accounts."""
 
     def __init__(self, clients: Sequence[NodeClient], funded: Sequence[Account], chain_id: int, seed: bytes) -> None:
-        """``seed``: for the senders' keys. Raises Failure if no account has ether."""
+        """The first of ``clients`` gets the transactions. ``seed``: for the senders' keys.
+
+        Raises Failure if no account has ether.
+        """
         self._client = clients[0]
         self._clients = clients
         self._chain_id = chain_id
         self._seed = seed
+        self._latest = ""
+        """The hash of a transaction in the last block of the setup."""
         self._rich = [account for account in funded if self._client.balance(account.address) > ETHER]
         if not self._rich:
             raise Failure("none of the network's accounts has ether", "start it with --accounts 10, or --fund")
@@ -162,6 +169,13 @@ class Stage:
         plain: Mapping[str, Callable[[], Draw]] = {"transfers": transfers, "deploys": deploys, "blobs": blobs}
         return plain[kind]()
 
+    def wait_for_other_nodes(self) -> list[str]:
+        """Wait until all nodes have the blocks with the setup. Returns the nodes that do not get them in time."""
+        if not self._latest:
+            return []
+        answers = ask_all(self._clients, lambda node: wait_included(node, self._latest, SPREAD_SECONDS))
+        return [node.name for node, answer in zip(self._clients, answers, strict=True) if isinstance(answer, Failure)]
+
     def _deploy(self, name: str, arguments: Sequence[object]) -> Address:
         sent = self._send(self._rich[0], None, TOKEN_GAS, 0, bundled(name).creation_data(arguments))
         self._wait([sent])
@@ -177,7 +191,7 @@ class Stage:
         return sent
 
     def _wait(self, hashes: Sequence[str]) -> None:
-        """Wait until all are in blocks, and all nodes have the last of these blocks."""
+        """Wait until all are in blocks of the first node."""
         height = 0
         for transaction_hash in hashes:
             inclusion = wait_included(self._client, transaction_hash, SETUP_SECONDS)
@@ -185,7 +199,5 @@ class Stage:
                 raise Failure(
                     f"the load's own transaction {transaction_hash} failed in block #{inclusion.block_number}"
                 )
-            height = max(height, inclusion.block_number)
-        for client, head in zip(self._clients, ask_all(self._clients, lambda node: node.block_number()), strict=True):
-            if isinstance(head, int) and head + 50 < height:
-                raise TimedOut(f"{client.name} is at block {head}, the others at {height}", "evmesh status, evmesh why")
+            if inclusion.block_number >= height:
+                height, self._latest = inclusion.block_number, transaction_hash

@@ -5,6 +5,8 @@ import runpy
 import xml.etree.ElementTree as ElementTree
 from types import SimpleNamespace
 
+import pytest
+
 from evmesh.network.cluster import companion, run_directory
 from tests.cluster.conftest import ROOT
 
@@ -30,6 +32,23 @@ def test_a_paused_node_is_left_out_as_a_stopped_one_is(own_cluster):
     report = own_cluster.json("load", "transfers", "--rate", "30", "--for", "1s", "--senders", "3")
     assert {node["name"]: node["submitted"] for node in report["nodes"]} == dict.fromkeys(("n1", "n2", "n3"), 10)
     assert (report["final"], report["resent"]) == (30, 0)
+
+
+def test_the_load_starts_when_a_distant_node_has_the_senders_ether(own_cluster):
+    own_cluster.json("link", "n0,n1,n2", "n3", "--delay", "1500ms", "--one-way")
+    report = own_cluster.json("load", "transfers", "--rate", "20", "--for", "1s", "--senders", "4")
+    assert (report["refusals"], report["final"]) == ({}, 20)
+
+
+@pytest.mark.campaign
+def test_a_first_node_that_is_cut_off_does_not_stop_the_setup(own_cluster):
+    own_cluster.json("partition", "n0")
+    code, out, err = own_cluster.run("load", "transfers", "--rate", "20", "--for", "1s", "--senders", "4")
+    assert code == 1
+    assert "15 final, 5 refused" in out
+    assert "refused 5 times: insufficient funds" in out
+    assert "warning: the setup has not reached n0" in err
+    assert "hint: leave out n0 with --nodes" in err
 
 
 def test_blocks_on_demand_come_faster_than_the_tester_looks(shell):
