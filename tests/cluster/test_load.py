@@ -1,13 +1,16 @@
 """``evmesh load`` on real networks, also when a node is killed or the load fails."""
 
+import asyncio
 import json
 import runpy
 import xml.etree.ElementTree as ElementTree
 from types import SimpleNamespace
 
+import psutil
 import pytest
 
 from evmesh.network.cluster import companion, run_directory
+from evmesh.network.cluster.readiness import wait_until
 from tests.cluster.conftest import ROOT
 
 
@@ -65,6 +68,20 @@ async def test_the_soak_keeps_the_report_of_a_failed_load(own_cluster, shell, mo
     report = await runpy.run_path(str(ROOT / "scripts" / "soak"))["Soak"].load(soak)
     assert report["sent"] == 30
     assert soak.failures == ["evmesh load ended with exit code 3"]
+
+
+async def test_a_soak_that_is_stopped_ends_its_load(own_cluster, shell, monkeypatch):
+    monkeypatch.setenv("XDG_STATE_HOME", str(shell.state))
+    monkeypatch.syspath_prepend(ROOT / "scripts")
+    soak = SimpleNamespace(options=SimpleNamespace(rate=10, minutes=1), failures=[])
+    before = set(psutil.Process().children())
+    loading = asyncio.create_task(runpy.run_path(str(ROOT / "scripts" / "soak"))["Soak"].load(soak))
+    payer = own_cluster.accounts[0].address
+    await asyncio.to_thread(wait_until, lambda: own_cluster.clients[0].nonce(payer) > 0, 30, "the load has begun")
+    (load,) = set(psutil.Process().children()) - before
+    loading.cancel()
+    await asyncio.wait([loading])
+    assert not load.is_running()
 
 
 def test_what_cannot_be_is_refused(own_cluster):
