@@ -274,6 +274,6 @@ def ask_all(clients: Sequence[NodeClient], question: Callable[[NodeClient], Any]
             answer.set_exception(error)
 
     for client, answer in zip(clients, answers, strict=True):
-        # not in a pool: after Ctrl-C, Python would wait for its threads, and so for a node that does not answer
+        # Python waits for the threads of a pool when it exits. With daemon threads, Ctrl-C does not wait for a node.
         threading.Thread(target=ask, args=(client, answer), daemon=True).start()
     return [answer.result() for answer in answers]

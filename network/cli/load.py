@@ -103,7 +103,7 @@ def load(
     draws = [(kind, stage.draw(kind, accounts)) for kind in chosen]
     behind = ",".join(stage.wait_for_other_nodes())
     if behind:
-        out.progress(f"warning: the setup has not reached {behind}, which may refuse the load's transactions")
+        out.progress(f"warning: the senders' ether or the contracts have not reached {behind}")
     targets = [Target(client.name, client.url) for client in clients]
     marks: list[Mark] = []
 
@@ -151,7 +151,7 @@ def _chosen_clients(run: RunDirectory, node_names: str) -> list[NodeClient]:
 
 
 def _fewest_faults_first(run: RunDirectory, clients: list[NodeClient]) -> list[NodeClient]:
-    """The nodes in the order of their cut links, then of their own faults, then of their spoiled links."""
+    """Sort the nodes by their number of cut links, then of their own faults, then of delayed or lossy links."""
     names, faults = run.node_names(), read_board(run.path).lasting
     cut = Counter(node for fault in faults for link in cut_links(fault.action, names) for node in link)
     own = Counter(node for fault in faults if fault.group is not Group.LINK for node in fault.action.targets)
@@ -210,7 +210,7 @@ def _show(out: Output, report: Report) -> None:
 
 
 def _grouped(refusals: Mapping[str, int]) -> list[tuple[str, int]]:
-    """Reasons that differ only in their numbers count as the first of them, or each transaction could get a line."""
+    """Merge reasons that differ only in numbers, such as balances. Each group keeps the text of its first reason."""
     first: dict[str, str] = {}
     counts: Counter[str] = Counter()
     for reason, count in refusals.items():

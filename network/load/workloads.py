@@ -36,7 +36,7 @@ FUNDING: Final = 1000 * ETHER
 """The maximum for each sender."""
 TOKENS: Final = 10**24
 SETUP_SECONDS: Final = 60.0
-SPREAD_SECONDS: Final = 10.0
+PROPAGATION_SECONDS: Final = 10.0
 """The time that the other nodes have to get the blocks with the setup."""
 COMPUTE_GAS: Final = 10_000_000
 """The call uses nearly all of it, so 20 calls fill a block of 200 M gas."""
@@ -124,7 +124,7 @@ class Stage:
     """Makes the accounts and contracts that a load needs, with the network's funded accounts."""
 
     def __init__(self, clients: Sequence[NodeClient], funded: Sequence[Account], chain_id: int, seed: bytes) -> None:
-        """The first of ``clients`` gets the transactions. ``seed``: for the senders' keys.
+        """It sends its transactions to the first of ``clients``. ``seed``: for the senders' keys.
 
         Raises Failure if no account has ether.
         """
@@ -132,7 +132,7 @@ class Stage:
         self._clients = clients
         self._chain_id = chain_id
         self._seed = seed
-        self._latest = ""
+        self._last_included = ""
         """The hash of a transaction in the last block of the setup."""
         self._rich = [account for account in funded if self._client.balance(account.address) > ETHER]
         if not self._rich:
@@ -171,9 +171,9 @@ class Stage:
 
     def wait_for_other_nodes(self) -> list[str]:
         """Wait until all nodes have the blocks with the setup. Returns the nodes that do not get them in time."""
-        if not self._latest:
+        if not self._last_included:
             return []
-        answers = ask_all(self._clients, lambda node: wait_included(node, self._latest, SPREAD_SECONDS))
+        answers = ask_all(self._clients, lambda node: wait_included(node, self._last_included, PROPAGATION_SECONDS))
         return [node.name for node, answer in zip(self._clients, answers, strict=True) if isinstance(answer, Failure)]
 
     def _deploy(self, name: str, arguments: Sequence[object]) -> Address:
@@ -192,12 +192,12 @@ class Stage:
 
     def _wait(self, hashes: Sequence[str]) -> None:
         """Wait until all are in blocks of the first node."""
-        height = 0
+        heights = {}
         for transaction_hash in hashes:
             inclusion = wait_included(self._client, transaction_hash, SETUP_SECONDS)
             if not inclusion.succeeded:
                 raise Failure(
                     f"the load's own transaction {transaction_hash} failed in block #{inclusion.block_number}"
                 )
-            if inclusion.block_number >= height:
-                height, self._latest = inclusion.block_number, transaction_hash
+            heights[transaction_hash] = inclusion.block_number
+        self._last_included = max(heights, key=heights.__getitem__, default=self._last_included)

@@ -50,7 +50,7 @@ def test_a_first_node_that_is_cut_off_does_not_stop_the_setup(own_cluster):
     assert code == 1
     assert "15 final, 5 refused" in out
     assert "refused 5 times: insufficient funds" in out
-    assert "warning: the setup has not reached n0" in err
+    assert "the contracts have not reached n0" in err
     assert "hint: leave out n0 with --nodes" in err
 
 
