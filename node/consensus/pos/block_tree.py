@@ -65,6 +65,16 @@ class BlockTree:
             yield block
             root = block.header.parent_hash
 
+    def has_room_after(self, parent: bytes, side_blocks_max: int) -> bool:
+        """Whether a child of ``parent`` may be added.
+
+        The head's chain does not count: after a long split it would leave no room for the branch of the others.
+        """
+        if len(self.blocks) <= side_blocks_max:
+            return True
+        head = self.store.head()
+        return parent == head or len(self.blocks) - sum(1 for _ in self.chain(head)) < side_blocks_max
+
     def state_at(self, root: bytes, slot: int) -> ChainState:
         """The state after a block, advanced to a later slot."""
         block = self.blocks[root]

@@ -67,7 +67,7 @@ from evmesh.node.types.blocks import Block
 
 EXECUTING_MAX: Final = 64
 TREE_MAX: Final = 8192
-"""The size of the tree. Beyond it, only children of the head are added."""
+"""Blocks in the tree besides the head's chain. Beyond so many, only children of the head are added."""
 INVALID_MAX: Final = 512
 UNCOUNTED_MAX: Final = 4096
 
@@ -414,9 +414,9 @@ class PosEngine:
         if parent not in self.tree or signed.at_slot > slot or len(self._executing) >= EXECUTING_MAX:
             self.waiting.add(signed, peer)
             if parent not in self.tree:
-                self._emit(*self.exchange.ask_for(self.waiting.oldest_missing(parent), peer))
+                self._emit(*self.exchange.on_unknown_parent(signed, peer, self.waiting))
             return
-        if len(self.tree.blocks) >= TREE_MAX and parent != self.tree.store.head():
+        if not self.tree.has_room_after(parent, TREE_MAX):
             return
         try:
             state = self.tree.check(signed)

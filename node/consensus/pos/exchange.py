@@ -1,8 +1,8 @@
 """Synchronisation with peers: statuses, requests for blocks, and blocks that wait for their parent.
 
-A block whose parent is unknown waits here, and the node requests the parent by root. A node that is far behind requests
-blocks by number (range_sync.py). Each status lists the validators whose votes a node has, so that peers can send the
-others.
+A block whose parent is unknown waits here, and the node requests the parent by root. A node that lacks many blocks
+requests them by number (range_sync.py). Each status lists the validators whose votes a node has, so that peers can send
+the others.
 """
 
 from __future__ import annotations
@@ -65,6 +65,11 @@ class WaitingBlocks:
 
     def __contains__(self, root: object) -> bool:
         return root in self._blocks
+
+    @property
+    def is_full(self) -> bool:
+        """Whether another block would push one out."""
+        return len(self._blocks) >= WAITING_MAX
 
     def add(self, signed: SignedBlock, peer: bytes | None) -> None:
         """Add a block. If there are too many, drop the latest one of the proposer with the most blocks."""
@@ -159,6 +164,11 @@ class Exchange:
             del self._asked[next(iter(self._asked))]
         return [SendTo(peer, GetBlocksByRoot((Hash32(root),)))]
 
+    def on_unknown_parent(self, signed: SignedBlock, peer: bytes | None, waiting: WaitingBlocks) -> list[Effect]:
+        """Request the nearest missing ancestor of a block."""
+        self.ranges.on_unknown_parent(peer, signed.block.number)
+        return self.ask_for(waiting.oldest_missing(signed.block.header.parent_hash), peer)
+
     def on_status(self, peer: bytes, status: Status, waiting: WaitingBlocks) -> list[Effect]:
         """Send the votes that the peer lacks, and request the blocks that this node lacks."""
         if peer in self._heads or len(self._heads) < PEERS_MAX:
@@ -167,8 +177,9 @@ class Exchange:
         if status.head in self._tree:
             return effects
         far_ahead = status.head_number > self._tree.head().header.number + ANCESTORS_MAX
-        if far_ahead or status.finalized_number > self._tree.finalized().header.number:
-            return [*effects, *self.ranges.on_peer_ahead(peer, status.head_number, waiting.has_number)]
+        # a long branch does not fit among the waiting blocks, even if the node's own branch is as long
+        if far_ahead or waiting.is_full or status.finalized_number > self._tree.finalized().header.number:
+            return [*effects, *self.ranges.on_peer_ahead(peer, status, waiting.has_number)]
         return [*effects, *self.ask_for(waiting.oldest_missing(status.head), peer, tip=True)]
 
     def on_peer_down(self, peer: bytes) -> None:

@@ -1,4 +1,4 @@
-"""A node that is far behind requests a peer's canonical blocks by number.
+"""A node that lacks many of a peer's canonical blocks requests them by number.
 
 An answer has room for a few large blocks only, and nothing marks its end. So the node must find out two things:
 
@@ -13,7 +13,7 @@ from typing import Final
 
 from evmesh.node.consensus.engine import Effect, SendTo
 from evmesh.node.consensus.pos.block_tree import BlockTree
-from evmesh.node.consensus.pos.messages import RANGE_MAX, GetBlocksByRange
+from evmesh.node.consensus.pos.messages import RANGE_MAX, GetBlocksByRange, Status
 
 STALLED_SLOTS: Final = 4
 """An attempt without progress for so many slots is aborted."""
@@ -27,14 +27,16 @@ class RangeSync:
     def __init__(self, tree: BlockTree) -> None:
         self._tree = tree
         self._peer: bytes | None = None
-        self._last = 0
-        """The number of the peer's head when the attempt began."""
+        self._head, self._last = b"", 0
+        """The root and number of the peer's head when the attempt began."""
         self._asked = range(0)
         """The numbers in the latest request."""
         self._count = RANGE_MAX
         """How many blocks an answer has room for, as far as known."""
         self._imported = 0
         """The number of the latest block that this attempt has brought; 0 if there is none."""
+        self._unconnected = False
+        """Whether the first block of the answer came without a parent in the tree."""
         self._active_slot = 0
         """When the attempt began, or last brought a block."""
         self._failures = 0
@@ -60,36 +62,45 @@ class RangeSync:
         """The progress as block numbers; None if the node is not catching up."""
         return {"from": self._tree.head().header.number, "to": self._last} if self.catching_up else None
 
-    def on_peer_ahead(self, peer: bytes, last: int, lacks_parent: Callable[[int], bool]) -> list[Effect]:
-        """Begin an attempt, or go on after a short answer.
+    def on_peer_ahead(self, peer: bytes, status: Status, lacks_parent: Callable[[int], bool]) -> list[Effect]:
+        """Begin an attempt, or go on after an answer that was short or did not come.
 
         ``lacks_parent(number)``: whether a block with this number waits for its parent.
         """
         slot = self._tree.store.slot
-        if not self.runs:
-            first = self._choose_start(lacks_parent)
-            self._peer, self._last, self._active_slot, self._count, self._imported = peer, last, slot, RANGE_MAX, 0
+        unconnected = self._unconnected or lacks_parent(self._asked.start)
+        # after a split the first attempt fails. Only that one ends early, so that a peer gets few requests
+        on_another_branch = peer == self._peer and unconnected and not self._imported and not self._failures
+        if not self.runs or on_another_branch:
+            first = self._choose_start(status.head_number, unconnected)
+            self._peer, self._head, self._last = peer, status.head, status.head_number
+            self._active_slot, self._count, self._imported, self._unconnected = slot, RANGE_MAX, 0, False
             return self._ask(first)
-        if peer == self._peer and slot >= self._active_slot + PAUSED_SLOTS and self._imported in self._asked:
+        if peer != self._peer or not self._imported or slot < self._active_slot + PAUSED_SLOTS:
+            return []
+        if self._imported in self._asked:
             self._count = self._imported - self._asked.start + 1
             return self._ask(self._imported + 1)
-        return []
+        # a peer that has sent its maximum for a slot does not answer at all
+        return self._ask(self._imported + 1) if slot == self._active_slot + PAUSED_SLOTS else []
 
-    def _choose_start(self, lacks_parent: Callable[[int], bool]) -> int:
+    def _choose_start(self, last: int, unconnected: bool) -> int:
         """The first number to request: the one after the head, then after the finalized block, then by bisection."""
         tree, tried = self._tree, self._asked.start
         self._failures = self._failures + 1 if self._asked and not self._imported else 0
         if self._failures:
             # either the answer did not connect to the tree, or the tree had all of its blocks
             low, high = self._starts.start, self._starts.stop
-            self._starts = range(low, min(high, tried)) if lacks_parent(tried) else range(max(low, tried + 1), high)
+            self._starts = range(low, min(high, tried)) if unconnected else range(max(low, tried + 1), high)
         if self._failures == 1:
             return tree.finalized().header.number + 1
         if self._failures and self._starts:
             return self._starts[len(self._starts) // 2]
         highest = max(block.header.number for block in tree.blocks.values())
-        self._failures, self._starts = 0, range(tree.finalized().header.number + 1, highest + 2)
-        return tree.head().header.number + 1
+        self._failures, self._starts = 0, range(tree.finalized().header.number + 1, min(highest + 1, last) + 1)
+        # if the last attempt broke off, the head may be a block that this node has made since
+        broke_off = self._asked and self._imported > tree.finalized().header.number
+        return min((self._imported if broke_off else tree.head().header.number) + 1, last)
 
     def _ask(self, first: int) -> list[Effect]:
         self._asked = range(first, min(first + self._count, self._last + 1))
@@ -98,12 +109,17 @@ class RangeSync:
             return []
         return [SendTo(self._peer, GetBlocksByRange(first, len(self._asked)))]
 
+    def on_unknown_parent(self, peer: bytes | None, number: int) -> None:
+        """Note that a peer has sent a block whose parent is not in the tree."""
+        if peer == self._peer and number == self._asked.start:
+            self._unconnected = True
+
     def on_imported(self, number: int, at_slot: int) -> list[Effect]:
         """Go on when the last block of a request has been imported."""
         slot = self._tree.store.slot
         if self._peer is None:
             return []
-        if number >= self._last:
+        if self._head in self._tree:  # not by number, which the node's own branch may reach too
             # the sync is complete, so validator duties may start again
             self._peer, self._asked = None, range(0)
             return []

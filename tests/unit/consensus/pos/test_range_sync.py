@@ -1,18 +1,28 @@
-"""What a range sync asks for, and how long a peer can keep a node from its duties."""
+"""What a range sync asks for, how long a peer can keep a node from its duties, and how nodes meet after a split."""
 
-from evmesh.node.consensus.pos.messages import RANGE_MAX, GetBlocksByRange
+from dataclasses import replace
+
+import pytest
+
+from evmesh.node.consensus.pos import core, exchange, range_sync
+from evmesh.node.consensus.pos.messages import RANGE_MAX, GetBlocksByRange, Status
 from evmesh.node.consensus.pos.range_sync import PAUSED_SLOTS, STALLED_SLOTS, RangeSync
-from tests.unit.consensus.pos.net import Net, shared_keys
+from tests.unit.consensus.pos.net import Net, Node, shared_keys
 from tests.unit.consensus.pos.scenes import rules
 
 
+def _status_ahead(engine: core.PosEngine) -> Status:
+    return replace(engine.exchange.status(), head=b"\x07" * 32, head_number=90)
+
+
 def test_after_a_short_answer_the_node_goes_on_but_pauses_its_duties_no_longer() -> None:
-    tree = Net(rules(4, 8), shared_keys(rules(4, 8), 4)).start().nodes[0].engine.tree
+    engine = Net(rules(4, 8), shared_keys(rules(4, 8), 4)).start().nodes[0].engine
+    tree, ahead = engine.tree, _status_ahead(engine)
     sync = RangeSync(tree)
 
     def asked(slot: int) -> list[object]:
         tree.store.slot = slot
-        return [effect.message for effect in sync.on_peer_ahead(b"peer", 90, lambda number: False)]
+        return [effect.message for effect in sync.on_peer_ahead(b"peer", ahead, lambda number: False)]
 
     assert asked(100) == [GetBlocksByRange(1, RANGE_MAX)]
     assert not sync.catching_up, "a claim is not enough"
@@ -23,3 +33,117 @@ def test_after_a_short_answer_the_node_goes_on_but_pauses_its_duties_no_longer()
     assert sync.catching_up
     tree.store.slot = 100 + STALLED_SLOTS
     assert not sync.catching_up
+
+
+def test_a_sync_goes_on_where_it_has_stopped() -> None:
+    engine = Net(rules(4, 8), shared_keys(rules(4, 8), 4)).start().nodes[0].engine
+    sync, ahead = RangeSync(engine.tree), _status_ahead(engine)
+
+    def firsts(slot: int) -> list[int]:
+        engine.tree.store.slot = slot
+        return [effect.message.first for effect in sync.on_peer_ahead(b"peer", ahead, lambda number: False)]
+
+    assert firsts(100) == [1]
+    assert len(sync.on_imported(RANGE_MAX, at_slot=RANGE_MAX)) == 1
+    assert sync.on_imported(ahead.head_number, at_slot=100) == []
+    assert sync.catching_up, "that was a new block of the node's own branch"
+    assert firsts(100 + PAUSED_SLOTS) == [RANGE_MAX + 1], "no answer has come"
+    assert firsts(100 + STALLED_SLOTS - 1) == []
+    assert firsts(100 + STALLED_SLOTS) == [RANGE_MAX + 1], "a new attempt, wherever the head is"
+
+
+@pytest.fixture
+def small_limits(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A split of two minutes reaches these limits, as one of a quarter of an hour reaches the real ones."""
+    for name in ("WAITING_MAX", "ANCESTORS_MAX", "ANSWERED_MAX"):
+        monkeypatch.setattr(exchange, name, getattr(exchange, name) // 8)
+    monkeypatch.setattr(range_sync, "RANGE_MAX", RANGE_MAX // 8)
+
+
+def _net() -> Net:
+    net = Net(rules(4, 2), shared_keys(rules(4, 2), 4)).start()
+    net.run(10.5)
+    return net
+
+
+def _even_out(net: Net, nodes: list[Node]) -> None:
+    """Stop the nodes of the longer branch until the other is as long."""
+    highest = max(node.engine.height for node in nodes)
+    ahead = [node for node in nodes if node.engine.height == highest]
+    for node in ahead:
+        node.stop()
+    while min(node.engine.height for node in nodes) < highest:
+        net.run(1)
+    for node in ahead:
+        node.start()
+
+
+def _split(net: Net, side: set[int], seconds: int) -> None:
+    net.cut = lambda one, other: (one.name in side) != (other.name in side)
+    net.run(seconds)
+
+
+def _heal(net: Net, seconds: int) -> set[bytes]:
+    """The heads of the running nodes, so long after the end of the split."""
+    net.cut = lambda one, other: False
+    net.run(seconds)
+    return {node.head for node in net.nodes if node.up}
+
+
+def test_a_node_on_another_branch_does_not_wait_until_its_first_request_stalls() -> None:
+    net = _net()
+    _split(net, {0}, 30)
+    assert len(_heal(net, STALLED_SLOTS - 1)) == 1
+
+
+@pytest.mark.usefixtures("small_limits")
+def test_halves_with_long_branches_of_the_same_length_meet_again() -> None:
+    net = _net()
+    _split(net, {0, 1}, 160)
+    _even_out(net, net.nodes)
+    assert len(_heal(net, 15)) == 1
+
+
+@pytest.mark.usefixtures("small_limits")
+def test_nodes_meet_again_if_they_parted_long_after_the_finalized_block() -> None:
+    net = _net()
+    for node in net.nodes[2:]:
+        node.stop()
+    net.run(100)
+    _split(net, {0}, 200)
+    _even_out(net, net.nodes[:2])
+    assert len(_heal(net, 30)) == 1
+
+
+def test_a_node_whose_own_branch_fills_its_tree_comes_back(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(core, "TREE_MAX", 16)
+    net = _net()
+    _split(net, {0}, 80)
+    assert len(net.nodes[0].engine.tree.blocks) > 16
+    assert len(_heal(net, 10)) == 1
+
+
+def test_other_branches_cannot_fill_the_tree(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(core, "TREE_MAX", 4)
+    net = _net()
+    _split(net, {0, 1}, 60)
+    net.nodes[1].stop()  # two of four finalize nothing, so no branch is dropped
+    net.nodes[3].stop()
+    left = [net.nodes[0], net.nodes[2]]
+    assert len(_heal(net, 15)) == 1
+    winner = next(node for node in left if not node.reorgs)
+    tree = winner.engine.tree
+    assert len(tree.blocks) - len(list(tree.chain(winner.head))) == 4
+
+
+def test_blocks_without_a_parent_end_only_the_first_attempt_early_and_only_for_its_peer() -> None:
+    engine = _net().nodes[0].engine
+    sync, ahead = RangeSync(engine.tree), _status_ahead(engine)
+
+    def firsts(peer: bytes) -> list[int]:
+        return [effect.message.first for effect in sync.on_peer_ahead(peer, ahead, lambda number: True)]
+
+    assert firsts(b"peer") == [engine.height]
+    assert firsts(b"other") == []
+    assert firsts(b"peer") == [engine.tree.finalized().header.number + 1]
+    assert firsts(b"peer") == []
