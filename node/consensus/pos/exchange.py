@@ -83,9 +83,9 @@ class WaitingBlocks:
         """Whether a block waits for this parent."""
         return any(signed.block.header.parent_hash == root for signed, _ in self._blocks.values())
 
-    def has_number(self, number: int) -> bool:
-        """Whether a block with this number waits."""
-        return any(signed.block.number == number for signed, _ in self._blocks.values())
+    def forget_number(self, number: int) -> None:
+        """Drop the blocks with this number."""
+        self._take(root for root, (signed, _) in self._blocks.items() if signed.block.number == number)
 
     def children_of(self, parent: bytes) -> list[tuple[SignedBlock, bytes | None]]:
         """Remove and return the children of ``parent``."""
@@ -179,7 +179,7 @@ class Exchange:
         far_ahead = status.head_number > self._tree.head().header.number + ANCESTORS_MAX
         # a long branch does not fit among the waiting blocks, even if the node's own branch is as long
         if far_ahead or waiting.is_full or status.finalized_number > self._tree.finalized().header.number:
-            return [*effects, *self.ranges.on_peer_ahead(peer, status, waiting.has_number)]
+            return [*effects, *self.ranges.on_peer_ahead(peer, status, waiting.forget_number)]
         return [*effects, *self.ask_for(waiting.oldest_missing(status.head), peer, tip=True)]
 
     def on_peer_down(self, peer: bytes) -> None:

@@ -62,17 +62,17 @@ class RangeSync:
         """The progress as block numbers; None if the node is not catching up."""
         return {"from": self._tree.head().header.number, "to": self._last} if self.catching_up else None
 
-    def on_peer_ahead(self, peer: bytes, status: Status, lacks_parent: Callable[[int], bool]) -> list[Effect]:
+    def on_peer_ahead(self, peer: bytes, status: Status, forget: Callable[[int], None]) -> list[Effect]:
         """Begin an attempt, or go on after an answer that was short or did not come.
 
-        ``lacks_parent(number)``: whether a block with this number waits for its parent.
+        ``forget(number)`` drops the waiting blocks with this number.
         """
         slot = self._tree.store.slot
-        unconnected = self._unconnected or lacks_parent(self._asked.start)
-        # after a split the first attempt fails. Only that one ends early, so that a peer gets few requests
-        on_another_branch = peer == self._peer and unconnected and not self._imported and not self._failures
+        # after a split the first attempt fails; only that one ends early, so that a peer gets few requests
+        on_another_branch = peer == self._peer and self._unconnected and not self._imported and not self._failures
         if not self.runs or on_another_branch:
-            first = self._choose_start(status.head_number, unconnected)
+            first = self._choose_start(status.head_number)
+            forget(first)  # the node ignores a block that it holds, and would not see whether the answer connects
             self._peer, self._head, self._last = peer, status.head, status.head_number
             self._active_slot, self._count, self._imported, self._unconnected = slot, RANGE_MAX, 0, False
             return self._ask(first)
@@ -84,14 +84,14 @@ class RangeSync:
         # a peer that has sent its maximum for a slot does not answer at all
         return self._ask(self._imported + 1) if slot == self._active_slot + PAUSED_SLOTS else []
 
-    def _choose_start(self, last: int, unconnected: bool) -> int:
+    def _choose_start(self, last: int) -> int:
         """The first number to request: the one after the head, then after the finalized block, then by bisection."""
         tree, tried = self._tree, self._asked.start
         self._failures = self._failures + 1 if self._asked and not self._imported else 0
         if self._failures:
             # either the answer did not connect to the tree, or the tree had all of its blocks
             low, high = self._starts.start, self._starts.stop
-            self._starts = range(low, min(high, tried)) if unconnected else range(max(low, tried + 1), high)
+            self._starts = range(low, min(high, tried)) if self._unconnected else range(max(low, tried + 1), high)
         if self._failures == 1:
             return tree.finalized().header.number + 1
         if self._failures and self._starts:

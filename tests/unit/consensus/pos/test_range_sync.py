@@ -7,6 +7,7 @@ import pytest
 from evmesh.node.consensus.pos import core, exchange, range_sync
 from evmesh.node.consensus.pos.messages import RANGE_MAX, GetBlocksByRange, Status
 from evmesh.node.consensus.pos.range_sync import PAUSED_SLOTS, STALLED_SLOTS, RangeSync
+from evmesh.node.consensus.pos.seals import decode_seal
 from tests.unit.consensus.pos.net import Net, Node, shared_keys
 from tests.unit.consensus.pos.scenes import rules
 
@@ -22,7 +23,7 @@ def test_after_a_short_answer_the_node_goes_on_but_pauses_its_duties_no_longer()
 
     def asked(slot: int) -> list[object]:
         tree.store.slot = slot
-        return [effect.message for effect in sync.on_peer_ahead(b"peer", ahead, lambda number: False)]
+        return [effect.message for effect in sync.on_peer_ahead(b"peer", ahead, lambda number: None)]
 
     assert asked(100) == [GetBlocksByRange(1, RANGE_MAX)]
     assert not sync.catching_up, "a claim is not enough"
@@ -41,7 +42,7 @@ def test_a_sync_goes_on_where_it_has_stopped() -> None:
 
     def firsts(slot: int) -> list[int]:
         engine.tree.store.slot = slot
-        return [effect.message.first for effect in sync.on_peer_ahead(b"peer", ahead, lambda number: False)]
+        return [effect.message.first for effect in sync.on_peer_ahead(b"peer", ahead, lambda number: None)]
 
     assert firsts(100) == [1]
     assert len(sync.on_imported(RANGE_MAX, at_slot=RANGE_MAX)) == 1
@@ -115,6 +116,26 @@ def test_nodes_meet_again_if_they_parted_long_after_the_finalized_block() -> Non
     assert len(_heal(net, 30)) == 1
 
 
+def test_waiting_blocks_of_a_third_branch_do_not_mislead_the_bisection() -> None:
+    net = _net()
+    _split(net, {0, 1}, 60)
+    engine, third = net.nodes[0].engine, net.nodes[2]
+    for block, seal in third.canonical()[engine.height // 2 :]:
+        engine.waiting.add(decode_seal(block, seal)[0], third.peer)
+    ahead = replace(_status_ahead(engine), previous_voters=15, current_voters=15)
+
+    def next_attempt() -> int:
+        engine.tree.store.slot += STALLED_SLOTS
+        (request,) = engine.exchange.on_status(b"peer", ahead, engine.waiting)
+        return request.message.first
+
+    engine.exchange.ranges.on_unknown_parent(b"peer", next_attempt())
+    assert next_attempt() == engine.tree.finalized().header.number + 1
+    middle = next_attempt()
+    assert next_attempt() > middle, "the peer has sent no block without a parent"
+    assert not engine.waiting.wants(third.canonical()[middle - 1][0].hash), "else the answer would be ignored"
+
+
 def test_a_node_whose_own_branch_fills_its_tree_comes_back(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(core, "TREE_MAX", 16)
     net = _net()
@@ -141,7 +162,10 @@ def test_blocks_without_a_parent_end_only_the_first_attempt_early_and_only_for_i
     sync, ahead = RangeSync(engine.tree), _status_ahead(engine)
 
     def firsts(peer: bytes) -> list[int]:
-        return [effect.message.first for effect in sync.on_peer_ahead(peer, ahead, lambda number: True)]
+        asked = [effect.message.first for effect in sync.on_peer_ahead(peer, ahead, lambda number: None)]
+        for number in asked:
+            sync.on_unknown_parent(peer, number)
+        return asked
 
     assert firsts(b"peer") == [engine.height]
     assert firsts(b"other") == []
