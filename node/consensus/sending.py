@@ -27,8 +27,8 @@ class Sender:
         self._codec = codec
         self._chain = chain
         self._switch = switch
-        self._last_decided: dict[NodeId, tuple[int, int]] = {}
-        """For each peer: the number of the last canonical block that was sent, and the link's position after it."""
+        self._last_decided: dict[NodeId, tuple[range, int]] = {}
+        """For each peer: the numbers of the canonical blocks last sent, and the link's position after them."""
         if switch is not None:
             switch.on_peer_down(self._forget)
 
@@ -53,18 +53,19 @@ class Sender:
         """Send canonical blocks. If not all fit, send the oldest, which the peer can add to its chain at once.
 
         A peer asks again and again while a long answer is on the way. It then only gets the blocks after that answer.
+        But a peer on another branch asks for older blocks, and gets all of them.
         """
         if self._switch is None:
             return
         peer, first = NodeId(effect.peer), effect.first
-        last_sent, position = self._last_decided.get(peer, (0, 0))
-        if first <= last_sent and self._switch.is_on_the_way(peer, position):
-            first = last_sent + 1
+        sent, position = self._last_decided.get(peer, (range(0), 0))
+        if first in sent and self._switch.is_on_the_way(peer, position):
+            first = sent.stop
         blocks = map(self._chain.block_to_send, range(first, effect.last + 1))
         for number, (message, payload) in enumerate(self._with_seals(blocks), first):
             if not self._send(peer, message, payload):
                 return
-            self._last_decided[peer] = number, self._switch.position(peer)
+            self._last_decided[peer] = range(effect.first, number + 1), self._switch.position(peer)
 
     def send_stored(self, effect: SendStored) -> None:
         """Send blocks of any branch. If not all fit, send the newest; the peer then asks for the missing parent."""

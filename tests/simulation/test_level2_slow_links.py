@@ -73,6 +73,11 @@ def test_a_peer_that_asks_again_gets_only_the_blocks_that_are_not_on_the_way(mon
         sent.clear()
         sender.send_decided(SendDecided(peer, 1, 2))
         assert sent == [1, 2], "the blocks have arrived, so the peer may have dropped them"
+        simulation.run_for(100)
+        sent.clear()
+        for first in (2, 1):
+            sender.send_decided(SendDecided(peer, first, first + 4))
+        assert sent == [2, 3, 4, 5, 6, 1, 2, 3, 4, 5], "the first answer may not connect to the peer's branch"
         simulation.crash("n1")
         simulation.run_for(100)
         assert peer not in sender._last_decided

@@ -68,21 +68,34 @@ class RangeSync:
         ``forget(number)`` drops the waiting blocks with this number.
         """
         slot = self._tree.store.slot
-        # after a split the first attempt fails; only that one ends early, so that a peer gets few requests
-        on_another_branch = peer == self._peer and self._unconnected and not self._imported and not self._failures
-        if not self.runs or on_another_branch:
+        if not self.runs:
             first = self._choose_start(status.head_number)
             forget(first)  # the node ignores a block that it holds, and would not see whether the answer connects
             self._peer, self._head, self._last = peer, status.head, status.head_number
             self._active_slot, self._count, self._imported, self._unconnected = slot, RANGE_MAX, 0, False
             return self._ask(first)
-        if peer != self._peer or not self._imported or slot < self._active_slot + PAUSED_SLOTS:
+        if peer != self._peer:
+            return []
+        if not self._imported:
+            return self._try_after_finalized()
+        if slot < self._active_slot + PAUSED_SLOTS:
             return []
         if self._imported in self._asked:
             self._count = self._imported - self._asked.start + 1
             return self._ask(self._imported + 1)
         # a peer that has sent its maximum for a slot does not answer at all
         return self._ask(self._imported + 1) if slot == self._active_slot + PAUSED_SLOTS else []
+
+    def _try_after_finalized(self) -> list[Effect]:
+        """If the first attempt shows that the peer is on another branch, do not wait until it stalls.
+
+        This is no new attempt, because a peer behind a congested link does not answer.
+        """
+        first = self._tree.finalized().header.number + 1
+        if self._failures or not self._unconnected or self._asked.start <= first:
+            return []
+        self._unconnected = False
+        return self._ask(first)
 
     def _choose_start(self, last: int) -> int:
         """The first number to request: the one after the head, then after the finalized block, then by bisection."""

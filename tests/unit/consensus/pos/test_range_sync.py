@@ -157,9 +157,10 @@ def test_other_branches_cannot_fill_the_tree(monkeypatch: pytest.MonkeyPatch) ->
     assert len(tree.blocks) - len(list(tree.chain(winner.head))) == 4
 
 
-def test_blocks_without_a_parent_end_only_the_first_attempt_early_and_only_for_its_peer() -> None:
+def test_a_peer_on_another_branch_is_asked_once_more_within_the_first_attempt() -> None:
     engine = _net().nodes[0].engine
     sync, ahead = RangeSync(engine.tree), _status_ahead(engine)
+    after_finalized = engine.tree.finalized().header.number + 1
 
     def firsts(peer: bytes) -> list[int]:
         asked = [effect.message.first for effect in sync.on_peer_ahead(peer, ahead, lambda number: None)]
@@ -169,5 +170,7 @@ def test_blocks_without_a_parent_end_only_the_first_attempt_early_and_only_for_i
 
     assert firsts(b"peer") == [engine.height]
     assert firsts(b"other") == []
-    assert firsts(b"peer") == [engine.tree.finalized().header.number + 1]
+    assert firsts(b"peer") == [after_finalized]
     assert firsts(b"peer") == []
+    engine.tree.store.slot += STALLED_SLOTS
+    assert firsts(b"other") == [after_finalized], "a congested peer may have left that request unanswered"
