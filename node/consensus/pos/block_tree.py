@@ -66,9 +66,9 @@ class BlockTree:
             root = block.header.parent_hash
 
     def has_room_after(self, parent: bytes, side_blocks_max: int) -> bool:
-        """Whether a child of ``parent`` may be added.
+        """Whether the tree has room for a child of ``parent``. It always has room for a child of the head.
 
-        The head's chain does not count: after a long split it would leave no room for the branch of the others.
+        Only side branches count. Else a node's own branch could fill the tree during a long split.
         """
         if len(self.blocks) <= side_blocks_max:
             return True

@@ -67,7 +67,7 @@ from evmesh.node.types.blocks import Block
 
 EXECUTING_MAX: Final = 64
 TREE_MAX: Final = 8192
-"""Blocks in the tree besides the head's chain. Beyond so many, only children of the head are added."""
+"""The maximum number of blocks on side branches. When it is reached, the node only adds children of its head."""
 INVALID_MAX: Final = 512
 UNCOUNTED_MAX: Final = 4096
 

@@ -68,7 +68,7 @@ class WaitingBlocks:
 
     @property
     def is_full(self) -> bool:
-        """Whether another block would push one out."""
+        """Whether ``add`` would have to drop a block."""
         return len(self._blocks) >= WAITING_MAX
 
     def add(self, signed: SignedBlock, peer: bytes | None) -> None:
@@ -165,7 +165,7 @@ class Exchange:
         return [SendTo(peer, GetBlocksByRoot((Hash32(root),)))]
 
     def on_unknown_parent(self, signed: SignedBlock, peer: bytes | None, waiting: WaitingBlocks) -> list[Effect]:
-        """Request the nearest missing ancestor of a block."""
+        """Report a block without a parent to the range sync, and request its nearest missing ancestor."""
         self.ranges.on_unknown_parent(peer, signed.block.number)
         return self.ask_for(waiting.oldest_missing(signed.block.header.parent_hash), peer)
 
@@ -177,7 +177,7 @@ class Exchange:
         if status.head in self._tree:
             return effects
         far_ahead = status.head_number > self._tree.head().header.number + ANCESTORS_MAX
-        # a long branch does not fit among the waiting blocks, even if the node's own branch is as long
+        # after an even split no peer is far ahead, but its branch may be too long to fetch by root
         if far_ahead or waiting.is_full or status.finalized_number > self._tree.finalized().header.number:
             return [*effects, *self.ranges.on_peer_ahead(peer, status, waiting.forget_number)]
         return [*effects, *self.ask_for(waiting.oldest_missing(status.head), peer, tip=True)]

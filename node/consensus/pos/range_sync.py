@@ -70,7 +70,7 @@ class RangeSync:
         slot = self._tree.store.slot
         if not self.runs:
             first = self._choose_start(status.head_number)
-            forget(first)  # the node ignores a block that it holds, and would not see whether the answer connects
+            forget(first)  # else triage drops the answer's first block as a copy, and on_unknown_parent misses it
             self._peer, self._head, self._last = peer, status.head, status.head_number
             self._active_slot, self._count, self._imported, self._unconnected = slot, RANGE_MAX, 0, False
             return self._ask(first)
@@ -87,9 +87,9 @@ class RangeSync:
         return self._ask(self._imported + 1) if slot == self._active_slot + PAUSED_SLOTS else []
 
     def _try_after_finalized(self) -> list[Effect]:
-        """If the first attempt shows that the peer is on another branch, do not wait until it stalls.
+        """Request the blocks after the finalized one, if the first answer shows that the peer is on another branch.
 
-        This is no new attempt, because a peer behind a congested link does not answer.
+        The request belongs to the same attempt. So if a congested peer ignores it, the next attempt repeats it.
         """
         first = self._tree.finalized().header.number + 1
         if self._failures or not self._unconnected or self._asked.start <= first:
@@ -111,7 +111,7 @@ class RangeSync:
             return self._starts[len(self._starts) // 2]
         highest = max(block.header.number for block in tree.blocks.values())
         self._failures, self._starts = 0, range(tree.finalized().header.number + 1, min(highest + 1, last) + 1)
-        # if the last attempt broke off, the head may be a block that this node has made since
+        # after an interrupted attempt the head is a bad start: this node may have proposed it meanwhile
         broke_off = self._asked and self._imported > tree.finalized().header.number
         return min((self._imported if broke_off else tree.head().header.number) + 1, last)
 
@@ -132,8 +132,8 @@ class RangeSync:
         slot = self._tree.store.slot
         if self._peer is None:
             return []
-        if self._head in self._tree:  # not by number, which the node's own branch may reach too
-            # the sync is complete, so validator duties may start again
+        if self._head in self._tree:
+            # the node has the peer's head, so the sync is complete and validator duties may start again
             self._peer, self._asked = None, range(0)
             return []
         if at_slot + self._tree.rules.slots_per_epoch >= slot:

@@ -55,7 +55,7 @@ def test_a_sync_goes_on_where_it_has_stopped() -> None:
 
 @pytest.fixture
 def small_limits(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A split of two minutes reaches these limits, as one of a quarter of an hour reaches the real ones."""
+    """An eighth of the real limits, so that a split of two minutes reaches them."""
     for name in ("WAITING_MAX", "ANCESTORS_MAX", "ANSWERED_MAX"):
         monkeypatch.setattr(exchange, name, getattr(exchange, name) // 8)
     monkeypatch.setattr(range_sync, "RANGE_MAX", RANGE_MAX // 8)
@@ -85,7 +85,7 @@ def _split(net: Net, side: set[int], seconds: int) -> None:
 
 
 def _heal(net: Net, seconds: int) -> set[bytes]:
-    """The heads of the running nodes, so long after the end of the split."""
+    """End the split, run for some seconds, and return the heads of the running nodes."""
     net.cut = lambda one, other: False
     net.run(seconds)
     return {node.head for node in net.nodes if node.up}
