@@ -71,12 +71,14 @@ def _bft_sizes(engine: BftEngine) -> dict[str, tuple[int, int]]:
 
 
 def _pos_sizes(engine: PosEngine) -> dict[str, tuple[int, int]]:
+    # a node always adds a child of its head, and each slot can bring one
+    unfinalized_slots = engine.tree.store.slot - engine.tree.finalized().state.slot
     return {
         "waiting blocks": (len(engine.waiting), WAITING_MAX),
         "executing blocks": (len(engine._executing), EXECUTING_MAX),
         "invalid blocks": (len(engine._invalid), INVALID_MAX),
         "uncounted votes": (len(engine._uncounted), UNCOUNTED_MAX),
-        "blocks of the tree": (len(engine.tree.blocks), TREE_MAX + 1),
+        "blocks of the tree": (len(engine.tree.blocks), TREE_MAX + 1 + unfinalized_slots),
         "epochs of votes": (len(engine.pool._votes), EPOCHS_KEPT + 4),
         "headers": (len(engine.pool._headers), HEADERS_MAX),
     }

@@ -9,6 +9,7 @@ import pytest
 
 from evmesh.network.faults.vocabulary import FaultAction, Plan
 from evmesh.network.invariants import Invariant, InvariantViolated
+from evmesh.network.simulator import level1
 from evmesh.network.simulator.choosing import chosen_scenario
 from evmesh.network.simulator.level1 import Level1Run, WiredSimulation
 from evmesh.network.simulator.level2 import recovery_ms
@@ -183,6 +184,14 @@ def test_what_grows_without_bound_is_found(engine: str) -> None:
         with pytest.raises(InvariantViolated) as found:
             simulation.run_for(2_000)
         assert found.value.invariant is Invariant.BOUNDS
+
+
+def test_a_chain_that_grows_while_finality_stalls_breaks_no_bound(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(level1, "TREE_MAX", 8)
+    with WiredSimulation(Scenario("pos", 1, until_ms=5_000, calm_ms=0)) as simulation:
+        simulation.start("n0", "n1")
+        simulation.run_for(60_000)
+        assert len(simulation.nodes["n0"].driver.engine.tree.blocks) > 16
 
 
 def test_a_withheld_block_may_be_shown_late() -> None:
