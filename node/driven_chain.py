@@ -17,13 +17,13 @@ from typing import Any, Final
 
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.payloads import PayloadStatus
+from evmesh.node.consensus.summary import ConsensusFacts, summary_of
 from evmesh.node.execution.block import apply_block
 from evmesh.node.execution.builder import PayloadAttributes
 from evmesh.node.execution_client import ExecutionClient, Marks, Refused
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.primitives.scalars import Hash32
-from evmesh.node.rpc.backend import ConsensusFacts
 from evmesh.node.rpc.engine_desk import Status
 from evmesh.node.runtime.http_client import NoAnswer
 from evmesh.node.runtime.runtime import Runtime
@@ -59,6 +59,9 @@ class _Beside:
 
     def inspect(self) -> Mapping[str, Any]:
         return {**self.consensus.inspect(), "executionClient": self.chain.inspect()}
+
+    def summary(self) -> Mapping[str, Any]:
+        return {**summary_of(self.consensus), "executionClient": self.chain.inspect()}
 
 
 class DrivenChain:

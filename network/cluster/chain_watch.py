@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Any, Final
 
-from evmesh.network.client import NodeClient, NodeUnreachable, ask_all
+from evmesh.network.client import NodeClient, NodeUnreachable, RpcError, ask_all
 from evmesh.network.cluster.fault_board import Board, read_board
 from evmesh.network.cluster.observer import clients_of
 from evmesh.network.cluster.run_directory import RunDirectory
@@ -317,7 +317,10 @@ class _Contradiction(Exception):
 
 
 def _ask(client: NodeClient) -> _Answer | None:
-    status = client.call("evmesh_status")
+    try:
+        status = client.call("evmesh_status", False)
+    except RpcError:  # a node that has run since before an upgrade takes no parameter
+        status = client.call("evmesh_status")
     try:
         if status.get("role") == "joining":
             return None  # during fast sync it has no chain, and it will skip the blocks before its state

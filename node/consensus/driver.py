@@ -69,6 +69,7 @@ from evmesh.node.consensus.proposer_settings import ProposerSettings
 from evmesh.node.consensus.refusals import Refusals
 from evmesh.node.consensus.sending import LARGE_TOPIC, SMALL_TOPIC, Sender
 from evmesh.node.consensus.signer import RefusedToSign
+from evmesh.node.consensus.summary import summary_of
 from evmesh.node.consensus.validator_contract import InvalidValidatorState, ValidatorReader
 from evmesh.node.consensus.validators import ValidatorSet
 from evmesh.node.p2p import scoring
@@ -227,8 +228,14 @@ class ConsensusDriver:
 
     def inspect(self) -> dict[str, object]:
         """State for RPC, in JSON types."""
+        return {**self.engine.inspect(), **self._own_state()}
+
+    def summary(self) -> dict[str, object]:
+        """As ``inspect``, without the unfinalized blocks."""
+        return {**summary_of(self.engine), **self._own_state()}
+
+    def _own_state(self) -> dict[str, object]:
         return {
-            **self.engine.inspect(),
             "syncing": self.syncing(),
             "waitingMessages": len(self._heard),
             "refusedMessages": dict(self._refusals.counts),

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import field
-from typing import Any, Protocol
 
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.ledger import Ledger
+from evmesh.node.consensus.summary import ConsensusFacts
 from evmesh.node.evm.machine import VirtualMachine
 from evmesh.node.p2p.peer import PeerInfo
 from evmesh.node.primitives.frozen import frozen
@@ -16,14 +16,6 @@ from evmesh.node.runtime.runtime import Runtime
 from evmesh.node.telemetry.logs import Log
 from evmesh.node.txpool.pool import TxPool
 from evmesh.node.types.blocks import Header
-
-
-class ConsensusFacts(Protocol):
-    """The consensus driver, as far as JSON-RPC reads it (consensus/driver.py)."""
-
-    def inspect(self) -> Mapping[str, Any]:
-        """Engine, role, height, round, step, validators: plain JSON values."""
-        ...
 
 
 @frozen

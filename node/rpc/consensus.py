@@ -7,6 +7,7 @@ from typing import Any, Final
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.contents import Contents
 from evmesh.node.consensus.proposal_fields import has_its_body
+from evmesh.node.consensus.summary import summary_of
 from evmesh.node.evm.native import choice
 from evmesh.node.p2p.peer import PeerInfo
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
@@ -54,17 +55,20 @@ def _mark(header: Header) -> Json:
 
 
 @method("evmesh_status")
-def status(api: Api) -> Json:
+def status(api: Api, tree: bool = True) -> Json:
     """An overview of this node. Weights, heights and counts are JSON numbers; values of the chain are quantities.
 
     ``head``, ``safe`` and ``finalized`` are {number, hash, stateRoot, timestamp}; ``consensus`` is evmesh_consensus
     without its validators, ``validators`` is evmesh_validators; ``decided``, with blocks on demand, is the latest
     decision, whether work is ``waiting``, and how ``mining`` is set: demand, interval or off; ``role`` is validator,
     follower, archive, or joining during fast sync; ``health`` is "ok" or describes the problem.
+
+    With ``tree`` false, ``consensus`` lacks the unfinalized blocks. Use that to poll, because their number has no limit
+    while finality stalls.
     """
     backend = api.backend
     chain = backend.chain
-    facts = dict(backend.consensus.inspect())
+    facts = dict(backend.consensus.inspect() if tree else summary_of(backend.consensus))
     pending, queued = backend.pool.status()
     validators = facts.pop("validators", [])
     return {
@@ -176,7 +180,7 @@ def peers(api: Api) -> list[Json]:
 @method("evmesh_validators")
 def validators(api: Api) -> list[Any]:
     """The validators with their voting weights: [{address, weight}]."""
-    answer: list[Any] = plain(api.backend.consensus.inspect().get("validators", []))
+    answer: list[Any] = plain(summary_of(api.backend.consensus).get("validators", []))
     return answer
 
 
@@ -239,10 +243,10 @@ def block_tree(api: Api) -> Json:
     engine pos {slot, proposer, weight, justifiedEpoch}. Only the newest 1,024 blocks are returned.
     """
     chain = api.backend.chain
-    answer = plain(api.backend.consensus.inspect().get("tree") or _canonical_blocks(api))
+    answer = plain((api.backend.consensus.inspect().get("tree") or _canonical_blocks(api))[-BLOCKS_MAX:])
     for block in answer:
         block["canonical"] = to_data(chain.canonical_hash(int(block["number"])) or b"") == block["hash"]
-    return {**_marks(chain), "blocks": answer[-BLOCKS_MAX:]}
+    return {**_marks(chain), "blocks": answer}
 
 
 def _canonical_blocks(api: Api) -> list[Json]:
@@ -305,7 +309,7 @@ def _linkage(api: Api) -> str | None:
 
 
 def _honesty(api: Api) -> str | None:
-    facts = plain(dict(api.backend.consensus.inspect()))
+    facts = plain(dict(summary_of(api.backend.consensus)))
     keys = facts.get("keys") or [facts.get("validator")]
     convicted = [*(facts.get("slashed") or ()), *(item["validator"] for item in facts.get("evidence") or ())]
     mine = [key for key in keys if key is not None and key in convicted]

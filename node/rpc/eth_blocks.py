@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from evmesh.node.consensus.summary import summary_of
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
 from evmesh.node.rpc import encoding
 from evmesh.node.rpc.api import Api
@@ -37,7 +38,7 @@ def coinbase(api: Api) -> str:
 @method("eth_syncing")
 def syncing(api: Api) -> bool | Json:
     """False, or the progress of the sync."""
-    facts = api.backend.consensus.inspect().get("syncing")
+    facts = summary_of(api.backend.consensus).get("syncing")
     if not isinstance(facts, dict):
         return False
     return {

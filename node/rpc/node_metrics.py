@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from evmesh.node.chain.feed import Executed, Finalized, NewHead, News
+from evmesh.node.consensus.summary import summary_of
 from evmesh.node.rpc.backend import Backend
 from evmesh.node.telemetry.metrics import Metrics
 
@@ -41,7 +42,7 @@ def register_node_metrics(metrics: Metrics, backend: Backend) -> None:
         metrics.gauge(
             f"evmesh_consensus_{name}",
             help_text,
-            read=lambda name=name: _number(backend.consensus.inspect().get(name)),  # type: ignore[misc]
+            read=lambda name=name: _number(summary_of(backend.consensus).get(name)),  # type: ignore[misc]
         )
     _register_event_metrics(metrics, backend)
 

@@ -18,6 +18,7 @@ from evmesh.network.wallet import build
 from evmesh.node import node as node_module
 from evmesh.node.consensus import sending
 from evmesh.node.consensus.engine import SendDecided, SendStored
+from evmesh.node.consensus.pos import core
 from evmesh.node.consensus.pos.exchange import WaitingBlocks
 from evmesh.node.consensus.pos.messages import decode
 from evmesh.node.pool_follows import follow_head
@@ -318,3 +319,16 @@ def test_a_pool_that_does_not_take_back_reverted_transactions_is_found(monkeypat
         node_module, "follow_head", lambda pool, chain, news: follow_head(pool, chain, replace(news, removed=()))
     )
     assert "transactions are in no chain" in str(run(2, with_a_lone_branch()).violation)
+
+
+def test_only_those_who_ask_for_the_tree_pay_for_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    with Simulation(1, blueprint=make_blueprint(1, 4, engine="pos")) as simulation:
+        simulation.start("n0", "n1")
+        simulation.run_for(20_000)
+        whole = simulation.rpc("n0", "evmesh_status")
+        assert len(whole["consensus"].pop("tree")) == simulation.height("n0") + 1 > 1
+        monkeypatch.delattr(core, "inspect_blocks")
+        assert simulation.rpc("n0", "evmesh_status", False)["consensus"].keys() == whole["consensus"].keys()
+        assert simulation.rpc("n0", "eth_syncing") is False
+        assert simulation.rpc("n0", "evmesh_validators") == whole["validators"]
+        assert simulation.rpc("n0", "evmesh_invariants")["holds"]

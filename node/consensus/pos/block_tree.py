@@ -73,7 +73,7 @@ class BlockTree:
         if len(self.blocks) <= side_blocks_max:
             return True
         head = self.store.head()
-        return parent == head or len(self.blocks) - sum(1 for _ in self.chain(head)) < side_blocks_max
+        return parent == head or len(self.blocks) - 1 - self.store.ancestry.depth(head) < side_blocks_max
 
     def state_at(self, root: bytes, slot: int) -> ChainState:
         """The state after a block, advanced to a later slot."""

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from evmesh.node.consensus.engine import (
@@ -42,14 +43,13 @@ from evmesh.node.consensus.engine import (
 from evmesh.node.consensus.pos.block_tree import BlockTree
 from evmesh.node.consensus.pos.exchange import Exchange, Executing, Refusal, WaitingBlocks, is_executing
 from evmesh.node.consensus.pos.fork_choice import Refused
-from evmesh.node.consensus.pos.inspection import inspect_refusals, inspect_settings, inspect_tree
+from evmesh.node.consensus.pos.inspection import inspect_blocks, inspect_refusals, inspect_settings, inspect_tree
 from evmesh.node.consensus.pos.messages import (
     Attestation,
     Body,
     GetBlocksByRange,
     GetBlocksByRoot,
     SignedBlock,
-    SignedHeader,
     Slashing,
     Status,
     conviction,
@@ -60,7 +60,7 @@ from evmesh.node.consensus.pos.signing_delay import SigningDelay, may_lack_votes
 from evmesh.node.consensus.pos.slot_clock import BUILD_SHARE, SlotClock, due_ms
 from evmesh.node.consensus.pos.state import InvalidTransition
 from evmesh.node.consensus.pos.statement_pool import EPOCHS_KEPT, StatementPool
-from evmesh.node.consensus.pos.triage import SLOTS_AHEAD_MAX, triage_message, triage_vote
+from evmesh.node.consensus.pos.triage import SLOTS_AHEAD_MAX, triage_message, triage_vote, why_unwanted
 from evmesh.node.consensus.proposal_fields import prev_randao
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.types.blocks import Block
@@ -92,6 +92,7 @@ class PosEngine:
         self.clock = SlotClock(rules, alone=len(self.keys) == len(rules.validators))
         self._duty_slot = -1
         self._attested_slot = -1
+        self._full_slot = -1
         self._delay = SigningDelay()
         self._building: dict[int, Body] = {}
         self._built: dict[bytes, int] = {}
@@ -149,22 +150,8 @@ class PosEngine:
         """Whether a message or claim is worth verifying. Cheap, without side effects."""
         if self._tree is None:
             return Triage(False, "not started")
-        return triage_message(message, self._tree, self.pool, self._why_unwanted)
-
-    def _why_unwanted(self, header: SignedHeader) -> str:
-        """Why a block is not wanted, or an empty string."""
-        root = header.block_hash
-        if root in self.tree or root in self._executing or root in self.waiting:
-            return "block already held"
-        if root in self._invalid:
-            return "block known to be invalid"
-        if header.proposer in self.pool.evidence and not self.waiting.wants(root):
-            # two blocks of a slot are evidence; a third is executed only if another block builds on it
-            executing = [held.signed for held in self._executing.values()]
-            held = [*executing, *(block.signed for block in self.tree.blocks.values() if block.signed is not None)]
-            same_slot = sum((block.at_slot, block.validator) == (header.at_slot, header.proposer) for block in held)
-            return "its proposer has two blocks in this slot" if same_slot > 1 else ""
-        return ""
+        known = partial(why_unwanted, self._tree, self.pool, self._executing, self.waiting, self._invalid)
+        return triage_message(message, self._tree, self.pool, known)
 
     def progress(self) -> dict[str, int] | None:
         """The progress of a sync as block numbers ("from", "to"); None if there is none."""
@@ -172,6 +159,10 @@ class PosEngine:
 
     def inspect(self) -> dict[str, object]:
         """State for RPC, in JSON types."""
+        return self.summary() | ({} if self._tree is None else {"tree": inspect_blocks(self._tree)})
+
+    def summary(self) -> dict[str, object]:
+        """As ``inspect``, without the unfinalized blocks."""
         shown = inspect_settings(self.rules, self.keys, self.watch_only)
         if self._tree is not None:
             shown |= inspect_tree(self._tree, self.pool, self.clock, self._at.wall_ms)
@@ -417,6 +408,9 @@ class PosEngine:
                 self._emit(*self.exchange.on_unknown_parent(signed, peer, self.waiting))
             return
         if not self.tree.has_room_after(parent, TREE_MAX):
+            if self._full_slot != slot:
+                self._full_slot = slot
+                self._emit(Note("no room for another branch", {"side_blocks": TREE_MAX}, "warning"))
             return
         try:
             state = self.tree.check(signed)

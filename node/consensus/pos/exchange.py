@@ -215,12 +215,16 @@ class Exchange:
     def on_by_root(self, peer: bytes, request: GetBlocksByRoot) -> list[Effect]:
         """Send the requested blocks and their unfinalized ancestors that the peer lacks, parents first."""
         hashes: list[Hash32] = []
-        held = {node.header.hash for node in self._tree.chain(self._heads.get(peer, b""))}
+        head = self._heads.get(peer, b"")
+
+        def is_held(root: bytes) -> bool:
+            return head in self._tree and self._tree.store.is_ancestor(root, head)
+
         for root in request.roots:
             found = [
                 node.header.hash
                 for node in islice(self._tree.chain(root), ANCESTORS_MAX)
-                if node.signed is not None and (node.header.hash == root or node.header.hash not in held)
+                if node.signed is not None and (node.header.hash == root or not is_held(node.header.hash))
             ]
             hashes += reversed(found[: self._grant(peer, len(found))])
         return [SendStored(peer, tuple(hashes))] if hashes else []

@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import field
 
+from evmesh.node.consensus.pos.ancestry import Ancestry
 from evmesh.node.consensus.pos.checkpoints import GENESIS_EPOCH, Checkpoint, Finality, epoch_of, first_slot
 from evmesh.node.primitives.frozen import frozen
 
@@ -71,7 +72,7 @@ class ForkChoice:
         self.latest_votes: dict[int, LatestVote] = {}
         self.nodes: dict[bytes, BlockNode] = {anchor.root: anchor}
         """Blocks by root. Each parent comes before its children."""
-        self._anchor = anchor.root
+        self.ancestry = Ancestry(anchor.root, anchor.slot)
         self._weights_of = weights_of
 
     # --- time --------------------------------------------------------------------------------------
@@ -108,10 +109,7 @@ class ForkChoice:
 
     def ancestor(self, root: bytes, slot: int) -> bytes:
         """The last block at or before ``slot`` on the chain that ends in ``root``, but at least the anchor."""
-        node = self.nodes[root]
-        while node.slot > slot and node.root != self._anchor:
-            node = self.nodes[node.parent]
-        return node.root
+        return self.ancestry.at_slot(root, slot)
 
     def checkpoint_block(self, root: bytes, epoch: int) -> bytes:
         """The block of the checkpoint of ``epoch`` on the chain that ends in ``root``."""
@@ -153,6 +151,7 @@ class ForkChoice:
         wants_boost = self._is_timely(node) and self._boost_is_free()
         head = self.head() if wants_boost else node.root
         self.nodes[node.root] = node
+        self.ancestry.add(node.root, node.parent, node.slot)
         if wants_boost and self._same_duties(head, node.root):
             self.boost_root = node.root
         self._adopt(node.realized)
@@ -186,15 +185,16 @@ class ForkChoice:
     def prune(self) -> list[bytes]:
         """Drop all blocks that do not descend from the finalized one. Returns their roots."""
         root = self.finality.finalized.root
-        if root == self._anchor or root not in self.nodes:
+        if root == self.ancestry.anchor or root not in self.nodes:
             return []
         kept = {root: self.nodes[root]}
+        self.ancestry = Ancestry(root, kept[root].slot)
         for node in self.nodes.values():
             if node.parent in kept:
                 kept[node.root] = node
+                self.ancestry.add(node.root, node.parent, node.slot)
         dropped = [old for old in self.nodes if old not in kept]
         self.nodes = kept
-        self._anchor = root
         return dropped
 
     # --- votes -------------------------------------------------------------------------------------
@@ -239,19 +239,44 @@ class ForkChoice:
     # --- head --------------------------------------------------------------------------------------
 
     def head(self) -> bytes:
-        """The head by LMD-GHOST: from the justified block on, always the viable child with the greatest weight."""
-        viable = self._viable_roots()
-        children: dict[bytes, list[bytes]] = {}
-        for node in self.nodes.values():
-            if node.root in viable:
-                children.setdefault(node.parent, []).append(node.root)
-        head = self._start()
-        while len(children.get(head, ())) == 1:  # most of the time there is no fork, and no need for weights
-            head = children[head][0]
-        weights = self.subtree_weights() if head in children else {}
-        while head in children:
-            head = max(children[head], key=lambda root: self._rank(weights[root], root))
+        """The head by LMD-GHOST: from the justified block on, always the viable child with the greatest weight.
+
+        That walk ends in the viable leaf that beats each other one at the fork where their chains part. Comparing the
+        leaves takes no longer when the chains are long.
+        """
+        start, leaves = self._start(), self.ancestry.leaves
+
+        def may_be_head(leaf: bytes) -> bool:
+            return start in self.nodes and self._is_viable_leaf(self.nodes[leaf]) and self.is_ancestor(start, leaf)
+
+        head = next(filter(may_be_head, reversed(leaves)), None)
+        if head is None or len(leaves) == 1:  # most of the time there is no fork, and no need for weights
+            return head or start
+        support = self._support()
+        settled_slot = self.nodes[self._settled(head, support)].slot
+        for leaf in [leaf for leaf, slot in leaves.items() if slot >= settled_slot and leaf != head]:
+            ours, theirs = (self._rank(self._weight(root, support), root) for root in self.ancestry.parting(head, leaf))
+            if theirs > ours and may_be_head(leaf):
+                head = leaf
         return head
+
+    def _settled(self, leaf: bytes, support: Mapping[bytes, int]) -> bytes:
+        """A recent block on the chain of a viable leaf that outweighs all branches that part before it.
+
+        The walk to the head passes this block, so no older leaf can be the head.
+        """
+        block, back = leaf, 1
+        while block != self.ancestry.anchor:
+            parent = self.nodes[block].parent
+            # a vote for an ancestor helps no branch
+            contested = sum(weight for voted, weight in support.items() if not self.is_ancestor(voted, parent))
+            if 2 * self._weight(block, support) > contested:
+                break
+            block, back = self.ancestor(block, self.nodes[block].slot - back), 2 * back
+        return block
+
+    def _weight(self, root: bytes, support: Mapping[bytes, int]) -> int:
+        return sum(weight for voted, weight in support.items() if self.is_ancestor(root, voted))
 
     def _start(self) -> bytes:
         return self.finality.justified.root
@@ -261,17 +286,22 @@ class ForkChoice:
 
     def subtree_weights(self) -> dict[bytes, int]:
         """For every block: the weight of the latest votes for it and its descendants, with the proposer boost."""
-        weights = self._weights_of(self.finality.justified)
-        totals = dict.fromkeys(self.nodes, 0)
-        for validator, vote in self.latest_votes.items():
-            if vote.root in totals and self._counts(validator):
-                totals[vote.root] += weights.balances.get(validator, 0)
-        if self.boost_root is not None and self.boost_root in totals:
-            totals[self.boost_root] += self._boost(weights)
+        totals = dict.fromkeys(self.nodes, 0) | self._support()
         for node in reversed(self.nodes.values()):
             if node.parent in totals:
                 totals[node.parent] += totals[node.root]
         return totals
+
+    def _support(self) -> dict[bytes, int]:
+        """The blocks that have latest votes or the proposer boost themselves, with the weight of these."""
+        weights = self._weights_of(self.finality.justified)
+        support: dict[bytes, int] = {}
+        if self.boost_root is not None and self.boost_root in self.nodes:
+            support[self.boost_root] = self._boost(weights)
+        for validator, vote in self.latest_votes.items():
+            if vote.root in self.nodes and self._counts(validator):
+                support[vote.root] = support.get(vote.root, 0) + weights.balances.get(validator, 0)
+        return support
 
     def _counts(self, validator: int) -> bool:
         return validator not in self.equivocating
@@ -279,19 +309,8 @@ class ForkChoice:
     def _boost(self, weights: Weights) -> int:
         return weights.boost
 
-    def _viable_roots(self) -> set[bytes]:
-        """Blocks with a descendant leaf that agrees with the store's checkpoints (``filter_block_tree``)."""
-        viable: set[bytes] = set()
-        inner: set[bytes] = set()
-        for node in reversed(self.nodes.values()):
-            # in this order children come before their parent
-            if node.root in viable or (node.root not in inner and self._is_viable_leaf(node)):
-                viable.add(node.root)
-                viable.add(node.parent)
-            inner.add(node.parent)
-        return viable
-
     def _is_viable_leaf(self, node: BlockNode) -> bool:
+        """Whether a leaf agrees with the store's checkpoints (``filter_block_tree``)."""
         return self._agrees_on_justified(node) and self._agrees_on_finalized(node)
 
     def _agrees_on_justified(self, node: BlockNode) -> bool:

@@ -35,7 +35,7 @@ def inspect_settings(rules: PosRules, keys: Sequence[Address], watch_only: str) 
 
 
 def inspect_tree(tree: BlockTree, pool: StatementPool, clock: SlotClock, wall_ms: int) -> dict[str, object]:
-    """Slot, epoch, head, checkpoints, the votes of this epoch, and the unfinalized blocks with their weights."""
+    """Slot, epoch, head, checkpoints, and the votes of this epoch."""
     rules = tree.rules
     slot, epoch, head = tree.store.slot, tree.store.epoch, tree.head()
     state = tree.state_at(head.header.hash, slot)
@@ -77,7 +77,6 @@ def inspect_tree(tree: BlockTree, pool: StatementPool, clock: SlotClock, wall_ms
         "evidence": [
             {"validator": to_data(validator), "kind": conviction(found)} for validator, found in pool.evidence.items()
         ],
-        "tree": _tree(tree),
     }
 
 
@@ -91,7 +90,7 @@ def _checkpoint(checkpoint: Checkpoint) -> dict[str, object]:
     return {"epoch": checkpoint.epoch, "root": to_data(checkpoint.root)}
 
 
-def _tree(tree: BlockTree) -> list[dict[str, object]]:
+def inspect_blocks(tree: BlockTree) -> list[dict[str, object]]:
     """The blocks of the tree. Their weights are sums of validator weights, without the scale of the fork choice."""
     weights = tree.store.subtree_weights()
     scale = 100 * tree.rules.slots_per_epoch

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Container, Mapping
 from typing import Final
 
 from evmesh.node.consensus.engine import WANTED, ConsensusMessage, Triage
 from evmesh.node.consensus.pos.block_tree import BlockTree
+from evmesh.node.consensus.pos.exchange import Executing, WaitingBlocks
 from evmesh.node.consensus.pos.messages import (
     Attestation,
     GetBlocksByRange,
@@ -39,6 +40,29 @@ def triage_message(
     if isinstance(message, Status | GetBlocksByRoot | GetBlocksByRange):
         return WANTED
     return Triage(False, "unknown message", hostile=True)
+
+
+def why_unwanted(
+    tree: BlockTree,
+    pool: StatementPool,
+    executing: Mapping[bytes, Executing],
+    waiting: WaitingBlocks,
+    invalid: Container[bytes],
+    header: SignedHeader,
+) -> str:
+    """Why a block is not wanted, or an empty string."""
+    root = header.block_hash
+    if root in tree or root in executing or root in waiting:
+        return "block already held"
+    if root in invalid:
+        return "block known to be invalid"
+    if header.proposer in pool.evidence and not waiting.wants(root):
+        # two blocks of a slot are evidence; a third is executed only if another block builds on it
+        held = [block.signed for block in executing.values()]
+        held += (block.signed for block in tree.blocks.values() if block.signed is not None)
+        same_slot = sum((block.at_slot, block.validator) == (header.at_slot, header.proposer) for block in held)
+        return "its proposer has two blocks in this slot" if same_slot > 1 else ""
+    return ""
 
 
 def _header(header: SignedHeader, tree: BlockTree, known: Callable[[SignedHeader], str]) -> Triage:

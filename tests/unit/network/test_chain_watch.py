@@ -52,6 +52,8 @@ class Talker:
         self.role = "validator"
         self.lowest = 0
         self.batches = []
+        self.status_parameters = []
+        self.is_older_version = False
         talker = self
 
         class Handler(BaseHTTPRequestHandler):
@@ -62,7 +64,7 @@ class Talker:
                 request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
                 batch = request if isinstance(request, list) else [request]
                 talker.batches.append(len(batch))
-                answers = [{"id": one["id"], "result": talker.answer(one["method"], one["params"])} for one in batch]
+                answers = [{"id": one["id"], **talker.reply(one["method"], one["params"])} for one in batch]
                 body = json.dumps(answers if isinstance(request, list) else answers[0]).encode()
                 self.send_response(200)
                 self.send_header("Content-Length", str(len(body)))
@@ -75,6 +77,13 @@ class Talker:
         self.server = ThreadingHTTPServer(("127.0.0.1", port), Handler)
         self.server.daemon_threads = True
         threading.Thread(target=self.server.serve_forever, args=(0.01,), daemon=True).start()
+
+    def reply(self, method, parameters):
+        if method == "evmesh_status":
+            self.status_parameters = parameters
+            if parameters and self.is_older_version:
+                return {"error": {"code": -32602, "message": "too many arguments, want at most 0"}}
+        return {"result": self.answer(method, parameters)}
 
     def answer(self, method, parameters):
         match method:
@@ -145,6 +154,15 @@ def test_a_quiet_life(watched):
     assert watch.checks > 600
     n1.blocks = n0.blocks[:400]
     watch.look()
+
+
+def test_the_watch_asks_for_no_tree_and_still_checks_nodes_of_an_older_version(watched):
+    _, watch, n0, n1 = watched
+    n1.is_older_version = True
+    n0.blocks, n1.blocks = chain(2), chain(2, salt="other")
+    n0.finalized = n1.finalized = 2
+    broken(watch, Invariant.AGREEMENT)
+    assert (n0.status_parameters, n1.status_parameters) == ([False], [])
 
 
 def test_a_node_that_joins_by_a_state_need_not_name_the_blocks_below_it(watched):

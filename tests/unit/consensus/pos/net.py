@@ -65,6 +65,8 @@ class Node:
         self.recorded: list[bytes] = []
         self.penalties: list[str] = []
         self.refused: list[str] = []
+        self.full_slots: list[int] = []
+        """The slots in which it warned that its tree is full."""
         self.life = 0
         self.up = False
 
@@ -138,6 +140,8 @@ class Node:
                 self.penalties.append(why)
             case Note("block refused", facts, _):
                 self.refused.append(str(facts["why"]))
+            case Note("no room for another branch", _, "warning"):
+                self.full_slots.append(self.engine.tree.store.slot)
             case Note(_, _, "error"):
                 raise AssertionError(effect)
 

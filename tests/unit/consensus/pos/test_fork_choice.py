@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
+import random
 from collections.abc import Callable
 from pathlib import Path
 
@@ -341,6 +343,47 @@ def test_weights_equal_the_definition() -> None:
         for name in names
     }
     assert {name: store.subtree_weights()[root(name)] for name in names} == naive
+
+
+def _walked_head(store: ForkChoice) -> bytes:
+    """The head as the specification finds it: block by block, from the justified one on."""
+    weights = store.subtree_weights()
+    viable: dict[bytes, list[bytes]] = {}
+    parents = {node.parent for node in store.nodes.values()}
+    for node in reversed(store.nodes.values()):
+        if node.root in viable or (node.root not in parents and store._is_viable_leaf(node)):
+            viable.setdefault(node.parent, []).append(node.root)
+    head = store.finality.justified.root
+    while head in viable:
+        head = max(viable[head], key=lambda child: (weights[child], child))
+    return head
+
+
+def _walked_ancestor(store: ForkChoice, block: bytes, slot: int) -> bytes:
+    while store.nodes[block].slot > slot and store.nodes[block].parent in store.nodes:
+        block = store.nodes[block].parent
+    return block
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_heads_and_ancestors_equal_those_of_a_walk(seed: int) -> None:
+    chance, store = random.Random(seed), Tree().store
+    forks = chance.choice([0.02, 0.1, 0.5])
+    for slot in range(1, 200):
+        store.tick(slot)
+        parent = store.nodes[chance.choice(list(store.nodes if chance.random() < forks else store.ancestry.leaves))]
+        marks = parent.realized
+        if store.epoch > marks.justified.epoch + 1 and chance.random() < 0.03:
+            justified = Checkpoint(store.epoch - 1, store.checkpoint_block(parent.root, store.epoch - 1))
+            marks = Finality(justified, marks.justified if chance.random() < 0.3 else marks.finalized)
+        with contextlib.suppress(Refused):
+            store.add_block(BlockNode(chance.randbytes(32), parent.root, slot, marks, marks, chance.random() < 0.5))
+        if store.is_ancestor(store.finality.finalized.root, store.head()):  # as the engine does
+            store.prune()
+        block, at = chance.choice(list(store.nodes)), chance.randrange(slot + 1)
+        store.count_votes([chance.randrange(10)], block, store.epoch)
+        assert store.ancestor(block, at) == _walked_ancestor(store, block, at)
+        assert store.head() == _walked_head(store)
 
 
 @pytest.mark.parametrize(

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from evmesh.node.consensus.engine import MessageReceived
 from evmesh.node.consensus.pos import core, exchange, range_sync
 from evmesh.node.consensus.pos.messages import RANGE_MAX, GetBlocksByRange, Status
 from evmesh.node.consensus.pos.range_sync import PAUSED_SLOTS, STALLED_SLOTS, RangeSync
@@ -155,6 +156,13 @@ def test_other_branches_cannot_fill_the_tree(monkeypatch: pytest.MonkeyPatch) ->
     winner = next(node for node in left if not node.reorgs)
     tree = winner.engine.tree
     assert len(tree.blocks) - len(list(tree.chain(winner.head))) == 4
+
+    loser = next(node for node in left if node.reorgs)
+    blocks = loser.engine.tree.blocks.items()
+    no_room = next(block.signed for root, block in blocks if root not in tree and block.header.parent_hash in tree)
+    for _ in range(3):
+        winner.feed(MessageReceived(net.at, loser.peer, no_room))
+    assert winner.full_slots.count(tree.store.slot) == 1
 
 
 def test_a_peer_on_another_branch_is_asked_once_more_within_the_first_attempt() -> None:
