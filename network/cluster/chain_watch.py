@@ -90,6 +90,7 @@ class ChainWatch:
         self._clients = {client.name: client for client in clients_of(network, TIMEOUT_SECONDS)}
         self._validators = {(node.validator or "").lower(): node.name for node in network.nodes}
         self._followed = {node.name: _Followed() for node in network.nodes}
+        self._heights = dict.fromkeys(self._followed, 0)
         self._contents: dict[bytes, BlockFacts] = {}
         self._judge: Judge | None = None
         self._liars: dict[str, None] = {}
@@ -115,6 +116,12 @@ class ChainWatch:
         """The highest finalized block of all honest nodes."""
         return max(self._judge.finalized().values(), default=0) if self._judge is not None else 0
 
+    @property
+    def behind(self) -> int:
+        """How far the lowest head of an honest node is below the highest, by their last answers."""
+        heights = [height for name, height in self._heights.items() if name not in self._liars]
+        return max(heights, default=0) - min(heights, default=0)
+
     def close(self) -> None:
         """Close the connections."""
         for client in self._clients.values():
@@ -137,6 +144,7 @@ class ChainWatch:
         self.idle = self._by_decisions and not any(answer.waiting for answer in answering)
         for client, answer in zip(asked, answers, strict=True):
             if isinstance(answer, _Answer):
+                self._heights[client.name] = answer.head.number
                 try:
                     self._follow(client, answer)
                 except NodeUnreachable:

@@ -54,17 +54,18 @@ class Progress:
         self._bound_seconds = bound_seconds
         self._since: float | None = None
         self._finalized = -1
+        self._least_behind = 0
 
-    def note(self, now: float, whole: bool, finalized: int) -> None:
+    def note(self, now: float, whole: bool, finalized: int, behind: int = 0) -> None:
         """Record the state at the time ``now`` in seconds. ``whole``: no fault, and all nodes run.
 
-        Raises InvariantViolated.
+        ``behind``: see ChainWatch. A node does not vote while it catches up, which can take minutes. So it counts as
+        progress when the last node comes closer than before. Raises InvariantViolated.
         """
-        if not whole or finalized != self._finalized:
-            self._since = now if whole else None
-            self._finalized = finalized
-        elif self._since is None:
-            self._since = now
+        if not whole:
+            self._since = None
+        elif self._since is None or finalized != self._finalized or behind < self._least_behind:
+            self._since, self._finalized, self._least_behind = now, finalized, behind
         elif now - self._since > self._bound_seconds:
             raise InvariantViolated(
                 Invariant.PROGRESS,
@@ -99,7 +100,7 @@ def watch(run: RunDirectory) -> int:
                 # nodes that lost their disk do not vote for a while, so the network may stop
                 whole = len(running) == len(network.nodes) and not read_board(run.path).faults and not flaws_of(run)
                 whole = whole and not judge.idle and not any(record.paused for record in running.values())
-                progress.note(time.monotonic(), whole, judge.finalized)
+                progress.note(time.monotonic(), whole, judge.finalized, judge.behind)
             if running:
                 last_seen = time.monotonic()
                 _keep_companions(run)

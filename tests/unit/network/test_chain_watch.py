@@ -394,6 +394,29 @@ def test_a_whole_network_that_stands_still():
         progress.note(183, True, 6)
 
 
+def test_a_node_that_catches_up_is_progress_as_long_as_it_comes_closer():
+    progress = judge_process.Progress(60.0)
+    for second in range(300):
+        progress.note(second, True, 5, behind=30_000 - 100 * second)
+    for second in range(300, 360):
+        progress.note(second, True, 5, behind=100 + second % 2)
+    with pytest.raises(InvariantViolated, match="no block became final after #5 for 61 s"):
+        progress.note(360, True, 5, behind=100)
+
+
+def test_a_node_that_does_not_answer_stays_as_far_behind_as_it_was(watched):
+    _, watch, n0, n1 = watched
+    n0.blocks, n1.role = chain(9), "joining"
+    watch.look()
+    assert watch.behind == 9
+    n1.blocks, n1.role = n0.blocks[:5], "validator"
+    watch.look()
+    assert watch.behind == 5
+    n1.role = "joining"
+    watch.look()
+    assert watch.behind == 5
+
+
 def test_the_process_ends_with_a_sentence_and_code_3(watched):
     run, _, n0, n1 = watched
     companion.check_verdict(run)
