@@ -45,6 +45,8 @@ PRIORITY: Final = 5
 PROGRESS_SECONDS: Final = 60.0
 PROGRESS_BLOCKS: Final = 20
 """A complete network without faults finalizes something within a minute and twenty block times."""
+DEEP_REORG_BLOCKS: Final = 128
+"""A node that falls behind by more between two looks has left a long branch, and catches up from the fork."""
 
 
 class Progress:
@@ -54,7 +56,7 @@ class Progress:
         self._bound_seconds = bound_seconds
         self._since: float | None = None
         self._finalized = -1
-        self._least_behind = 0
+        self._behind = self._least_behind = 0
 
     def note(self, now: float, whole: bool, finalized: int, behind: int = 0) -> None:
         """Record the state at the time ``now`` in seconds. ``whole``: no fault, and all nodes run.
@@ -62,6 +64,9 @@ class Progress:
         ``behind``: see ChainWatch. A node does not vote while it catches up, which can take minutes. So it counts as
         progress when the last node comes closer than before. Raises InvariantViolated.
         """
+        if behind > self._behind + DEEP_REORG_BLOCKS:
+            self._least_behind = behind
+        self._behind = behind
         if not whole:
             self._since = None
         elif self._since is None or finalized != self._finalized or behind < self._least_behind:

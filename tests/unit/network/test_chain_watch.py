@@ -404,6 +404,15 @@ def test_a_node_that_catches_up_is_progress_as_long_as_it_comes_closer():
         progress.note(360, True, 5, behind=100)
 
 
+def test_a_node_that_leaves_a_long_branch_may_catch_up_from_the_fork():
+    progress = judge_process.Progress(60.0)
+    progress.note(0, True, 5, behind=3)
+    for second in range(1, 300):
+        progress.note(second, True, 5, behind=30_000 - 100 * second)
+    with pytest.raises(InvariantViolated):
+        progress.note(360, True, 5, behind=30_000)
+
+
 def test_a_node_that_does_not_answer_stays_as_far_behind_as_it_was(watched):
     _, watch, n0, n1 = watched
     n0.blocks, n1.role = chain(9), "joining"
