@@ -50,7 +50,7 @@ class Ancestry:
         return root
 
     def parting(self, one: bytes, other: bytes) -> tuple[bytes, bytes]:
-        """The first block of each of two leaves' chains that the other chain lacks."""
+        """The first block of each chain that the other lacks. Neither block may be an ancestor of the other."""
         places = self._places
         depth = min(self.depth(one), self.depth(other))
         one, other = self._at_depth(one, depth), self._at_depth(other, depth)

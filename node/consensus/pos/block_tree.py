@@ -40,6 +40,8 @@ class BlockTree:
         finality = Finality(checkpoint, checkpoint)
         anchor = BlockNode(root, header.parent_hash, state.slot, finality, finality)
         self.store = ForkChoice(anchor, rules.slots_per_epoch, self._weights_of, slot)
+        self._left_first, self._left_blocks = b"", 0
+        """The longest branch that the head has left: its first block, and its length."""
 
     def __contains__(self, root: object) -> bool:
         return root in self.blocks
@@ -68,12 +70,14 @@ class BlockTree:
     def has_room_after(self, parent: bytes, side_blocks_max: int) -> bool:
         """Whether the tree has room for a child of ``parent``. It always has room for a child of the head.
 
-        Only side branches count. Else a node's own branch could fill the tree during a long split.
+        The head's chain does not count, nor the longest branch that the head has left. Else a node's own branch could
+        fill the tree during a long split.
         """
         if len(self.blocks) <= side_blocks_max:
             return True
         head = self.store.head()
-        return parent == head or len(self.blocks) - 1 - self.store.ancestry.depth(head) < side_blocks_max
+        own_blocks = 1 + self.store.ancestry.depth(head) + self._left_blocks
+        return parent == head or len(self.blocks) - own_blocks < side_blocks_max
 
     def state_at(self, root: bytes, slot: int) -> ChainState:
         """The state after a block, advanced to a later slot."""
@@ -145,9 +149,22 @@ class BlockTree:
         if index is not None:
             self.store.discard_equivocators([index])
 
+    def on_head_moved(self, old: bytes, new: bytes) -> None:
+        """Note the branch that the head has left, if it is the longest so far."""
+        store, depth = self.store, self.store.ancestry.depth
+        if self._left_blocks and store.is_ancestor(self._left_first, new):
+            self._left_blocks = 0  # the head has returned
+        if old in self.blocks and not store.is_ancestor(old, new) and not store.is_ancestor(new, old):
+            first, _ = store.ancestry.parting(old, new)
+            length = 1 + depth(old) - depth(first)
+            if length > self._left_blocks:
+                self._left_first, self._left_blocks = first, length
+
     def prune(self) -> list[bytes]:
         """Drop all blocks that do not descend from the finalized one. Returns their roots."""
         dropped = self.store.prune()
         for root in dropped:
             self.blocks.pop(root, None)
+        if self._left_first not in self.blocks:
+            self._left_blocks = 0
         return dropped

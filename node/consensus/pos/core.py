@@ -485,6 +485,7 @@ class PosEngine:
         marks = (Hash32(head), Hash32(safe), Hash32(finalized))
         if marks == self.marks:
             return
+        self.tree.on_head_moved(self.marks[0] if self.marks else head, head)
         self.marks = marks
         self._emit(Forkchoice(*marks))
         if self.tree.prune():

@@ -145,6 +145,35 @@ def test_a_node_whose_own_branch_fills_its_tree_comes_back(monkeypatch: pytest.M
     assert len(_heal(net, 10)) == 1
 
 
+@pytest.mark.usefixtures("small_limits")
+@pytest.mark.parametrize(("sides", "seconds"), [("0011", 140), ("0011", 148), ("0123", 156)])
+def test_the_branch_that_a_node_has_left_does_not_fill_its_tree(
+    sides: str, seconds: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(core, "TREE_MAX", 32)
+    net = _net()
+    net.cut = lambda one, other: sides[one.name] != sides[other.name]
+    net.run(seconds)
+    assert len(_heal(net, 60)) == 1
+    assert not any(node.engine.tree._left_blocks for node in net.nodes), "finality has dropped these branches"
+
+
+def test_a_branch_counts_once_when_the_head_returns_to_it() -> None:
+    net = _net()
+    _split(net, {0, 1}, 60)
+    net.nodes[1].stop()
+    net.nodes[3].stop()
+    heads = {node.head for node in net.nodes if node.up}
+    _heal(net, 15)
+    loser = next(node for node in net.nodes if node.reorgs)
+    tree = loser.engine.tree
+    (left,) = heads - {block.header.hash for block in tree.chain(loser.head)}
+    assert tree.store.is_ancestor(tree._left_first, left)
+    short, _ = tree.store.ancestry.parting(loser.head, left)
+    tree.on_head_moved(short, left)
+    assert (tree._left_first, tree._left_blocks) == (short, 1)
+
+
 def test_other_branches_cannot_fill_the_tree(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(core, "TREE_MAX", 4)
     net = _net()
