@@ -327,7 +327,7 @@ class _Contradiction(Exception):
 def _ask(client: NodeClient) -> _Answer | None:
     try:
         status = client.call("evmesh_status", False)
-    except RpcError:  # a node that has run since before an upgrade takes no parameter
+    except RpcError:  # a node of an older version takes no parameter
         status = client.call("evmesh_status")
     try:
         if status.get("role") == "joining":

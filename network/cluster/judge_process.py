@@ -46,7 +46,7 @@ PROGRESS_SECONDS: Final = 60.0
 PROGRESS_BLOCKS: Final = 20
 """A complete network without faults finalizes something within a minute and twenty block times."""
 DEEP_REORG_BLOCKS: Final = 128
-"""A node that falls behind by more between two looks has left a long branch, and catches up from the fork."""
+"""If a node loses more blocks than this between two looks, it has left a long branch and must catch up again."""
 
 
 class Progress:
@@ -61,8 +61,8 @@ class Progress:
     def note(self, now: float, whole: bool, finalized: int, behind: int = 0) -> None:
         """Record the state at the time ``now`` in seconds. ``whole``: no fault, and all nodes run.
 
-        ``behind``: see ChainWatch. A node does not vote while it catches up, which can take minutes. So it counts as
-        progress when the last node comes closer than before. Raises InvariantViolated.
+        ``behind``: the blocks between the lowest head and the highest. A node does not vote while it catches up, which
+        can take minutes. So a new minimum of ``behind`` counts as progress. Raises InvariantViolated.
         """
         if behind > self._behind + DEEP_REORG_BLOCKS:
             self._least_behind = behind

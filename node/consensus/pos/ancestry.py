@@ -1,7 +1,7 @@
 """Which block descends from which, in logarithmic time.
 
-While finality stalls, the tree gets a block in every slot. So no question may follow a chain block by block. Besides
-its parent, each block knows one older ancestor: its jump (E. Myers, "An applicative random-access stack", 1983).
+While finality stalls, the tree gets a block in every slot. So walking a chain block by block is too slow. Each
+block also points to an older ancestor, its jump (E. Myers, "An applicative random-access stack", 1983).
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ class Ancestry:
     def __init__(self, anchor: bytes, slot: int) -> None:
         self.anchor = anchor
         self.leaves = {anchor: slot}
-        """The blocks without children and their slots, in the order in which they came."""
+        """The slot of each block that has no children, in order of arrival."""
         self._places = {anchor: _Place(slot, 0, anchor, anchor)}
 
     def add(self, root: bytes, parent: bytes, slot: int) -> None:

@@ -40,7 +40,7 @@ class BlockTree:
         finality = Finality(checkpoint, checkpoint)
         anchor = BlockNode(root, header.parent_hash, state.slot, finality, finality)
         self.store = ForkChoice(anchor, rules.slots_per_epoch, self._weights_of, slot)
-        self._left_first, self._left_blocks = b"", 0
+        self._abandoned_root, self._abandoned_blocks = b"", 0
         """The longest branch that the head has left: its first block, and its length."""
 
     def __contains__(self, root: object) -> bool:
@@ -76,7 +76,7 @@ class BlockTree:
         if len(self.blocks) <= side_blocks_max:
             return True
         head = self.store.head()
-        own_blocks = 1 + self.store.ancestry.depth(head) + self._left_blocks
+        own_blocks = 1 + self.store.ancestry.depth(head) + self._abandoned_blocks
         return parent == head or len(self.blocks) - own_blocks < side_blocks_max
 
     def state_at(self, root: bytes, slot: int) -> ChainState:
@@ -152,19 +152,19 @@ class BlockTree:
     def on_head_moved(self, old: bytes, new: bytes) -> None:
         """Note the branch that the head has left, if it is the longest so far."""
         store, depth = self.store, self.store.ancestry.depth
-        if self._left_blocks and store.is_ancestor(self._left_first, new):
-            self._left_blocks = 0  # the head has returned
+        if self._abandoned_blocks and store.is_ancestor(self._abandoned_root, new):
+            self._abandoned_blocks = 0  # the head has returned
         if old in self.blocks and not store.is_ancestor(old, new) and not store.is_ancestor(new, old):
             first, _ = store.ancestry.parting(old, new)
             length = 1 + depth(old) - depth(first)
-            if length > self._left_blocks:
-                self._left_first, self._left_blocks = first, length
+            if length > self._abandoned_blocks:
+                self._abandoned_root, self._abandoned_blocks = first, length
 
     def prune(self) -> list[bytes]:
         """Drop all blocks that do not descend from the finalized one. Returns their roots."""
         dropped = self.store.prune()
         for root in dropped:
             self.blocks.pop(root, None)
-        if self._left_first not in self.blocks:
-            self._left_blocks = 0
+        if self._abandoned_root not in self.blocks:
+            self._abandoned_blocks = 0
         return dropped

@@ -92,7 +92,7 @@ class PosEngine:
         self.clock = SlotClock(rules, alone=len(self.keys) == len(rules.validators))
         self._duty_slot = -1
         self._attested_slot = -1
-        self._full_slot = -1
+        self._warned_slot = -1
         self._delay = SigningDelay()
         self._building: dict[int, Body] = {}
         self._built: dict[bytes, int] = {}
@@ -408,8 +408,8 @@ class PosEngine:
                 self._emit(*self.exchange.on_unknown_parent(signed, peer, self.waiting))
             return
         if not self.tree.has_room_after(parent, TREE_MAX):
-            if self._full_slot != slot:
-                self._full_slot = slot
+            if self._warned_slot != slot:
+                self._warned_slot = slot
                 self._emit(Note("no room for another branch", {"side_blocks": TREE_MAX}, "warning"))
             return
         try:

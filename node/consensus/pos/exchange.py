@@ -217,14 +217,14 @@ class Exchange:
         hashes: list[Hash32] = []
         head = self._heads.get(peer, b"")
 
-        def is_held(root: bytes) -> bool:
+        def peer_has(root: bytes) -> bool:
             return head in self._tree and self._tree.store.is_ancestor(root, head)
 
         for root in request.roots:
             found = [
                 node.header.hash
                 for node in islice(self._tree.chain(root), ANCESTORS_MAX)
-                if node.signed is not None and (node.header.hash == root or not is_held(node.header.hash))
+                if node.signed is not None and (node.header.hash == root or not peer_has(node.header.hash))
             ]
             hashes += reversed(found[: self._grant(peer, len(found))])
         return [SendStored(peer, tuple(hashes))] if hashes else []

@@ -241,8 +241,8 @@ class ForkChoice:
     def head(self) -> bytes:
         """The head by LMD-GHOST: from the justified block on, always the viable child with the greatest weight.
 
-        That walk ends in the viable leaf that beats each other one at the fork where their chains part. Comparing the
-        leaves takes no longer when the chains are long.
+        This method gets the same result by comparing leaves, which stays fast on long chains. Of two viable leaves, the
+        one whose branch is heavier at their fork wins.
         """
         start, leaves = self._start(), self.ancestry.leaves
 
@@ -261,9 +261,9 @@ class ForkChoice:
         return head
 
     def _settled(self, leaf: bytes, support: Mapping[bytes, int]) -> bytes:
-        """A recent block on the chain of a viable leaf that outweighs all branches that part before it.
+        """Go back from a viable leaf to a block that outweighs all earlier side branches together.
 
-        The walk to the head passes this block, so no older leaf can be the head.
+        The head is this block or descends from it, so older leaves need no comparison.
         """
         block, back = leaf, 1
         while block != self.ancestry.anchor:
@@ -293,7 +293,7 @@ class ForkChoice:
         return totals
 
     def _support(self) -> dict[bytes, int]:
-        """The blocks that have latest votes or the proposer boost themselves, with the weight of these."""
+        """The weight of latest votes and proposer boost by block, without that of its descendants."""
         weights = self._weights_of(self.finality.justified)
         support: dict[bytes, int] = {}
         if self.boost_root is not None and self.boost_root in self.nodes:

@@ -155,7 +155,7 @@ def test_the_branch_that_a_node_has_left_does_not_fill_its_tree(
     net.cut = lambda one, other: sides[one.name] != sides[other.name]
     net.run(seconds)
     assert len(_heal(net, 60)) == 1
-    assert not any(node.engine.tree._left_blocks for node in net.nodes), "finality has dropped these branches"
+    assert not any(node.engine.tree._abandoned_blocks for node in net.nodes), "finality has dropped these branches"
 
 
 def test_a_branch_counts_once_when_the_head_returns_to_it() -> None:
@@ -168,10 +168,10 @@ def test_a_branch_counts_once_when_the_head_returns_to_it() -> None:
     loser = next(node for node in net.nodes if node.reorgs)
     tree = loser.engine.tree
     (left,) = heads - {block.header.hash for block in tree.chain(loser.head)}
-    assert tree.store.is_ancestor(tree._left_first, left)
+    assert tree.store.is_ancestor(tree._abandoned_root, left)
     short, _ = tree.store.ancestry.parting(loser.head, left)
     tree.on_head_moved(short, left)
-    assert (tree._left_first, tree._left_blocks) == (short, 1)
+    assert (tree._abandoned_root, tree._abandoned_blocks) == (short, 1)
 
 
 def test_other_branches_cannot_fill_the_tree(monkeypatch: pytest.MonkeyPatch) -> None:
