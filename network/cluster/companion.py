@@ -117,6 +117,12 @@ def start(run: RunDirectory, name: str, server: WarmServer | None = None) -> Pro
         return running
     folder = folder_of(run, name)
     folder.mkdir(exist_ok=True)
+    with process.locked(folder / "lock"):  # else two commands could start two, and ``down`` would know only one
+        return record_of(run, name) or _start_new(run, name, server)
+
+
+def _start_new(run: RunDirectory, name: str, server: WarmServer | None) -> ProcessRecord:
+    folder = folder_of(run, name)
     if name == COMPANION_LINKS:
         applied_file(run).unlink(missing_ok=True)
     output, log = folder / "out", log_of(run, name)
@@ -131,6 +137,17 @@ def start(run: RunDirectory, name: str, server: WarmServer | None = None) -> Pro
         raise _gone(run, name) from None
     record.write(folder / "process.json")
     return record
+
+
+def restart_observers(run: RunDirectory) -> None:
+    """Start the judge and the page again if they have ended, as they do a minute after the last node. Raises Failure.
+
+    A judge that has found a broken rule is not replaced, so that its verdict stays.
+    """
+    if folder_of(run, COMPANION_JUDGE).exists() and not violation_file(run).exists():
+        start(run, COMPANION_JUDGE)
+    if folder_of(run, COMPANION_PAGE).exists() and run.network().page_port is not None:
+        start(run, COMPANION_PAGE)
 
 
 def start_remote(run: RunDirectory, server: WarmServer | None = None) -> None:

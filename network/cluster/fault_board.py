@@ -6,17 +6,14 @@ fault explains a problem.
 
 from __future__ import annotations
 
-import contextlib
-import fcntl
 import json
-import os
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import field, replace
 from pathlib import Path
 from typing import Any, Final
 
-from evmesh.network.cluster.process import write_json
+from evmesh.network.cluster.process import locked, write_json
 from evmesh.network.failures import Failure
 from evmesh.network.faults.kinds import BadPlan, Group, Unit, Value
 from evmesh.network.faults.vocabulary import FaultAction
@@ -175,22 +172,12 @@ def read_board(directory: Path) -> Board:
         raise Failure(f"{path} cannot be used: {error}", f"remove it with: rm {path}") from None
 
 
-@contextlib.contextmanager
-def _locked(directory: Path) -> Iterator[None]:
-    descriptor = os.open(directory / _LOCK_NAME, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-    try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX)
-        yield
-    finally:
-        os.close(descriptor)
-
-
 def change_board(directory: Path, change: Callable[[Board], Board]) -> tuple[Board, Board]:
     """Replace the board by the result of ``change``. Only one command at a time can do this. Returns (before, after).
 
     Raises Failure.
     """
-    with _locked(directory):
+    with locked(directory / _LOCK_NAME):
         before = read_board(directory)
         after = replace(change(before), generation=before.generation + 1)
         write_json(directory / FILE_NAME, after.to_json())

@@ -227,6 +227,7 @@ def restart_node(run: RunDirectory, name: str, seconds: float | None = None) -> 
     except BaseException:
         process.kill_all([record])
         raise
+    companion.restart_observers(run)
     return record
 
 
