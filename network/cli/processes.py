@@ -7,14 +7,15 @@ import time
 import click
 
 from evmesh.network.cli.completing import node_names
-from evmesh.network.cli.group import timeout_option
+from evmesh.network.cli.group import Number
 from evmesh.network.cli.on_network import on_network
 from evmesh.network.cli.output import Output, seconds
-from evmesh.network.client import NodeClient, ask_all
+from evmesh.network.cli.progress import progress
+from evmesh.network.client import NodeClient
 from evmesh.network.cluster import fault_hands, fault_words
+from evmesh.network.cluster.catching_up import highest_head, wait_caught_up
 from evmesh.network.cluster.observer import running_clients
 from evmesh.network.cluster.process import ProcessRecord
-from evmesh.network.cluster.readiness import wait_height
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import BadInput, nearest
 from evmesh.node.config import SYNC_MODES
@@ -89,7 +90,7 @@ Examples:
 @click.option("--sync", help="How it gets the chain without a database: full or fast.")
 @click.option("--tear-log", is_flag=True, help="Kill it and add an incomplete record to its consensus log.")
 @click.option("--mutate", metavar="BUG", help="Start it with a seeded bug in its EVM; 'list' shows all.")
-@timeout_option
+@click.option("--timeout", type=Number(min=0), help="Seconds to wait. Default: as long as it catches up.")
 @on_network(must_run=False)
 def restart(
     run: RunDirectory,
@@ -100,7 +101,7 @@ def restart(
     sync: str | None,
     tear_log: bool,
     mutate: str | None,
-    timeout: float,
+    timeout: float | None,
 ) -> None:
     """Restart a node, or start it if it does not run, and wait until it has caught up."""
     entry = run.node(node)
@@ -128,13 +129,14 @@ def restart(
     client = NodeClient(entry.url, node)
     first = client.block_number()
     others = [] if no_wait else [other for other in running_clients(run) if other.name != node]
-    heads = [answer for answer in ask_all(others, lambda other: other.block_number()) if isinstance(answer, int)]
-    head = max(heads, default=0)
-    if heads:
-        wait_height(client, head, timeout)
+    highest = highest_head(others)
+    head = highest or 0
+    if head > first:
+        with progress(f"{node} catches up", head, out.as_json) as bar:
+            wait_caught_up(client, others, first, head, timeout, bar.at)
     synced = max(0, head - first)
     took = time.monotonic() - began
-    caught_up = f", caught up {synced} blocks to #{head}" if heads else ""
+    caught_up = f", caught up {synced} blocks to #{head}" if highest is not None else ""
     out.line(f"{node} runs again (pid {record.pid}){caught_up} in {seconds(took)}")
     out.document({"node": node, "pid": record.pid, "synced_blocks": synced, "head": head, "seconds": round(took, 3)})
 

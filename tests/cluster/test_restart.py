@@ -4,8 +4,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from evmesh.network.cluster import companion, process
+from evmesh.network.cluster import catching_up, companion, process
 from evmesh.network.cluster.run_directory import RunDirectory
+from evmesh.network.failures import TimedOut
 
 
 @pytest.fixture
@@ -41,3 +42,48 @@ def test_commands_at_the_same_time_start_one_judge(stopped):
     process.kill_all(judges)
     process.reap()
     assert len(judges) == 1
+
+
+@pytest.fixture
+def behind_and_ahead(shell, monkeypatch):
+    """Two development nodes, ten blocks apart, whose heads only the test moves. A round is one look."""
+    monkeypatch.setattr(catching_up, "ROUND_SECONDS", 0)
+    networks = [shell.up("--dev", "--nodes", "1", "--no-page", block_time=None) for _ in range(2)]
+    behind, ahead = (network.clients[0] for network in networks)
+    ahead.call("anvil_mine", 10)
+    yield behind, ahead
+    for network in networks:
+        network.close()
+        shell.run("down", network.name, "--remove")
+
+
+def mine(*nodes):
+    for node in nodes:
+        node.call("anvil_mine", 1)
+
+
+def test_the_wait_goes_on_while_the_node_gains_on_the_others(behind_and_ahead):
+    behind, ahead = behind_and_ahead
+    seen = []
+
+    def step(number):
+        seen.append(number)
+        mine(behind)
+
+    mine(behind)
+    catching_up.wait_caught_up(behind, [ahead], 0, 10, None, step)
+    assert seen == list(range(1, 11))
+
+
+def test_a_node_that_only_makes_blocks_of_its_own_is_not_waited_for(behind_and_ahead):
+    behind, ahead = behind_and_ahead
+    mine(behind)
+    with pytest.raises(TimedOut, match="n0 runs, but is at block #1 of #10 and has not come closer"):
+        catching_up.wait_caught_up(behind, [ahead], 0, 10, None, lambda number: mine(behind, ahead))
+
+
+def test_a_limit_from_the_user_ends_the_wait_although_the_node_gains(behind_and_ahead):
+    behind, ahead = behind_and_ahead
+    mine(behind)
+    with pytest.raises(TimedOut, match="n0 runs, but is at block #1 of #10 after 0 s"):
+        catching_up.wait_caught_up(behind, [ahead], 0, 10, 0, lambda number: mine(behind))

@@ -1,0 +1,56 @@
+"""Waits until a restarted node has the head of the others. After a long chain that takes minutes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from evmesh.network.client import NodeClient, ask_all
+from evmesh.network.cluster.readiness import wait_until
+from evmesh.network.failures import TimedOut
+from evmesh.network.patience import patient
+
+ROUND_SECONDS: Final = 60.0
+"""Without a limit from the caller, the node must come closer to the others in each period of this length."""
+
+
+def highest_head(clients: Sequence[NodeClient]) -> int | None:
+    """The highest block number of these nodes. None if none of them answers."""
+    answers = ask_all(clients, lambda client: client.block_number())
+    return max((answer for answer in answers if isinstance(answer, int)), default=None)
+
+
+def wait_caught_up(
+    node: NodeClient,
+    others: Sequence[NodeClient],
+    first: int,
+    head: int,
+    seconds: float | None,
+    report: Callable[[int], None],
+) -> None:
+    """Wait until ``node`` has come from the block ``first`` to ``head``. ``report`` gets its block. Raises TimedOut.
+
+    Without ``seconds`` it waits as long as the node gains on the ``others``. A rising head would not be enough, because
+    a ``pos`` node that is cut off makes blocks of its own.
+    """
+    number, behind = first, head - first
+    limit = ROUND_SECONDS if seconds is None else seconds
+
+    def arrived() -> bool:
+        nonlocal number
+        number = node.block_number()
+        report(number)
+        return number >= head
+
+    while True:
+        try:
+            return wait_until(arrived, limit, "")
+        except TimedOut:
+            where = f"{node.name} runs, but is at block #{number} of #{head}"
+            if seconds is not None:
+                hint = "evmesh status shows its head; without --timeout, restart waits as long as it catches up"
+                raise TimedOut(f"{where} after {patient(limit):g} s", hint) from None
+            before, behind = behind, (highest_head(others) or head) - number
+            if behind >= before:
+                hint = f"evmesh status shows the faults and its peers, evmesh logs {node.name} what it does"
+                raise TimedOut(f"{where} and has not come closer for {patient(limit):g} s", hint) from None
