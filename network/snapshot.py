@@ -28,6 +28,7 @@ from typing import IO, Any, Final
 
 from evmesh.network.cluster import companion, node_disk, run_directory, standstill
 from evmesh.network.cluster.fault_board import read_board
+from evmesh.network.cluster.process import locked
 from evmesh.network.cluster.run_directory import REMOTE_FOLDER, NetworkFile, RunDirectory
 from evmesh.network.failures import BadInput, Failure
 from evmesh.network.fork_source import SOURCE_FILE, Source
@@ -60,8 +61,7 @@ def save(run: RunDirectory, target: Path) -> dict[str, Any]:
     network = run.network()
     if target.exists():
         raise BadInput(f"{target} exists already", "choose another name, or remove it")
-    with tempfile.TemporaryDirectory(prefix=".snapshot-", dir=run.path) as folder:
-        copies = Path(folder)
+    with _folder_for_copies(run) as copies:
         with _standing_still(run):
             for node in network.nodes:
                 if (run.database_dir(node.name) / "data.mdb").exists():
@@ -91,6 +91,16 @@ def save(run: RunDirectory, target: Path) -> dict[str, Any]:
             with contextlib.suppress(OSError):
                 partial.unlink()
     return about
+
+
+@contextlib.contextmanager
+def _folder_for_copies(run: RunDirectory) -> Iterator[Path]:
+    """A temporary folder. Waits for other saves, because they would continue the nodes while this one copies."""
+    with locked(run.path / ".snapshot.lock"):
+        for left in run.path.glob(".snapshot-*"):  # by a save that was killed
+            shutil.rmtree(left, ignore_errors=True)
+        with tempfile.TemporaryDirectory(prefix=".snapshot-", dir=run.path) as folder:
+            yield Path(folder)
 
 
 def _write(file: IO[bytes], run: RunDirectory, network: NetworkFile, copies: Path, about: Mapping[str, Any]) -> None:

@@ -4,6 +4,7 @@ import signal
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from types import SimpleNamespace
 
@@ -11,7 +12,7 @@ import lmdb
 import pytest
 
 from evmesh.network import snapshot
-from evmesh.network.cluster import companion
+from evmesh.network.cluster import companion, node_disk
 from evmesh.network.cluster.observer import clients_of
 from evmesh.network.cluster.readiness import wait_height, wait_until
 from evmesh.network.cluster.run_directory import RunDirectory
@@ -88,6 +89,24 @@ def test_the_network_goes_on_if_a_snapshot_is_killed(own_cluster, tmp_path):
     wait_until(lambda: not any(record.paused for record in paused), 10, "all have continued")
     wait_height(own_cluster.clients[0], own_cluster.clients[0].block_number() + 2, 30)
     assert run.record("n3").paused
+    assert list(run.path.glob(".snapshot-*"))
+    own_cluster.json("snapshot", "save", str(tmp_path / "next.evmesh"))
+    assert not list(run.path.glob(".snapshot-*"))
+
+
+def test_snapshots_at_the_same_time_wait_for_each_other(own_cluster, monkeypatch, tmp_path):
+    """Else the first would continue the nodes while the second copies."""
+    run = RunDirectory(own_cluster.run_dir)
+    really_copy, folders = node_disk.copy_database, []
+
+    def copy(*words, **options):
+        folders.append(len(list(run.path.glob(".snapshot-*"))))
+        really_copy(*words, **options)
+
+    monkeypatch.setattr(node_disk, "copy_database", copy)
+    with ThreadPoolExecutor(3) as commands:
+        list(commands.map(lambda name: snapshot.save(run, tmp_path / name), "abc"))
+    assert folders == [1] * 12
 
 
 def test_a_snapshot_is_refused_if_a_node_writes_during_the_copy(own_cluster, monkeypatch, tmp_path):
