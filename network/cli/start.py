@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import signal
 from collections.abc import Callable
+from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -17,6 +18,7 @@ from evmesh.network.cli.status_table import status_rows
 from evmesh.network.cluster import companion, leftovers, links, port_holders, ports, run_directory
 from evmesh.network.cluster.observer import observe
 from evmesh.network.cluster.run_directory import NetworkFile, NodeEntry, RunDirectory
+from evmesh.network.cluster.start_turn import turn_to_start
 from evmesh.network.cluster.supervisor import Supervisor
 from evmesh.network.cluster.warm_server import WarmServer
 from evmesh.network.failures import EXIT_INTERRUPTED, BadInput, Busy, Disagreement
@@ -42,9 +44,13 @@ def up(
     if outdated := choice.without_effect(str(given.get("evm", "")), "hot" in given):
         out.progress(outdated)
     artifacts = given.pop("artifacts", ())
-    run = _resume(given, clean, out) if resume else begin(_manifest(manifest_file, given), clean, out.progress)
-    run.add_artifacts(*artifacts)
-    stay(server, run, detach, out)
+    manifest = None if resume else _manifest(manifest_file, given)
+    with ExitStack() as turn:
+        if manifest is None or clean or manifest.port != 0:  # new networks on free ports do not compete
+            turn.enter_context(turn_to_start(out.progress))
+        run = _resume(given, clean, out) if manifest is None else begin(manifest, clean, out.progress)
+        run.add_artifacts(*artifacts)
+        stay(server, run, detach, out, before_ready=turn.close)
 
 
 def stay(

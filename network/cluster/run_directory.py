@@ -40,7 +40,7 @@ from typing import Any, Final
 
 from evmesh.network.accounts import ACCOUNT_PATH
 from evmesh.network.cluster import ports
-from evmesh.network.cluster.process import ProcessRecord, write_json
+from evmesh.network.cluster.process import ProcessRecord, locked, write_json
 from evmesh.network.failures import BadInput, Busy, Failure
 from evmesh.network.faults.kinds import BUG_FILE
 from evmesh.network.interrupts import BeforeTermination
@@ -48,6 +48,7 @@ from evmesh.node.primitives.frozen import frozen
 from evmesh.node.storage.lmdb_locks import release_locks
 
 FORMAT: Final = 1
+_CONTRACTS_LOCK: Final = ".contracts.lock"
 REMOTE_FOLDER: Final = "remote"
 DEV_KEYS_FILE: Final = "dev.keys"
 PAGE_HOST: Final = "127.0.0.1"
@@ -264,8 +265,9 @@ class RunDirectory:
     def add_artifacts(self, *places: Path) -> None:
         """Add some of them."""
         if places:
-            known = dict.fromkeys([*self.artifact_places(), *(place.resolve() for place in places)])
-            write_json(self.artifacts_file, [str(place) for place in known])
+            with locked(self.path / _CONTRACTS_LOCK):
+                known = dict.fromkeys([*self.artifact_places(), *(place.resolve() for place in places)])
+                write_json(self.artifacts_file, [str(place) for place in known])
 
     def add_contract(
         self, name: str, address: str, abi: list[dict[str, Any]], layout: dict[str, Any] | None = None, **more: Any
@@ -276,7 +278,8 @@ class RunDirectory:
         """
         known = {"storageLayout": layout, **more}
         entry = {"address": address, "abi": abi, **{key: value for key, value in known.items() if value is not None}}
-        write_json(self.contracts_file, self.contracts() | {name: entry})
+        with locked(self.path / _CONTRACTS_LOCK):
+            write_json(self.contracts_file, self.contracts() | {name: entry})
 
     def remove(self) -> None:
         """Delete the directory. Raises Busy while a node runs."""

@@ -208,6 +208,18 @@ class Supervisor:
 
 def restart_node(run: RunDirectory, name: str, seconds: float | None = None) -> ProcessRecord:
     """Start one stopped node as a separate process. Raises Failure."""
+    with process.locked(run.node_dir(run.node(name).name) / "lock"):  # of two commands, only one may start it
+        record = _spawn(run, name)
+    try:
+        readiness.wait_ready(run, {name: record}, seconds, process.reap)
+    except BaseException:
+        process.kill_all([record])
+        raise
+    companion.restart_observers(run)
+    return record
+
+
+def _spawn(run: RunDirectory, name: str) -> ProcessRecord:
     node = run.node(name)
     record = run.record(name)
     if record is not None and record.alive:
@@ -221,14 +233,7 @@ def restart_node(run: RunDirectory, name: str, seconds: float | None = None) -> 
         companion.start(run, companion.COMPANION_LINKS)
     run.output_file(name).unlink(missing_ok=True)
     pid = process.spawn(byzantine.command_of(run, name), run.output_file(name), run.log_file(name))
-    record = _record(run, name, pid, node.http_port, node.p2p_port)
-    try:
-        readiness.wait_ready(run, {name: record}, seconds, process.reap)
-    except BaseException:
-        process.kill_all([record])
-        raise
-    companion.restart_observers(run)
-    return record
+    return _record(run, name, pid, node.http_port, node.p2p_port)
 
 
 def _record(run: RunDirectory, name: str, pid: int, http_port: int, p2p_port: int) -> ProcessRecord:
