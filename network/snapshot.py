@@ -59,9 +59,9 @@ def save(run: RunDirectory, target: Path) -> dict[str, Any]:
     Raises Failure.
     """
     network = run.network()
-    if target.exists():
-        raise BadInput(f"{target} exists already", "choose another name, or remove it")
     with _folder_for_copies(run) as copies:
+        if target.exists():
+            raise BadInput(f"{target} exists already", "choose another name, or remove it")
         with _standing_still(run):
             for node in network.nodes:
                 if (run.database_dir(node.name) / "data.mdb").exists():

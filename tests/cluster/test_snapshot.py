@@ -105,8 +105,9 @@ def test_snapshots_at_the_same_time_wait_for_each_other(own_cluster, monkeypatch
 
     monkeypatch.setattr(node_disk, "copy_database", copy)
     with ThreadPoolExecutor(3) as commands:
-        list(commands.map(lambda name: snapshot.save(run, tmp_path / name), "abc"))
-    assert folders == [1] * 12
+        saves = [commands.submit(snapshot.save, run, tmp_path / name) for name in "aab"]
+    assert [str(save.exception()) for save in saves if save.exception()] == [f"{tmp_path / 'a'} exists already"]
+    assert folders == [1] * 8
 
 
 def test_a_snapshot_is_refused_if_a_node_writes_during_the_copy(own_cluster, monkeypatch, tmp_path):
