@@ -97,7 +97,7 @@ def save(run: RunDirectory, target: Path) -> dict[str, Any]:
 def _folder_for_copies(run: RunDirectory) -> Iterator[Path]:
     """A temporary folder. Waits for other saves, because they would continue the nodes while this one copies."""
     with locked(run.path / ".snapshot.lock"):
-        for left in run.path.glob(".snapshot-*"):  # by a save that was killed
+        for left in run.path.glob(".snapshot-*"):  # left by a save that was killed
             shutil.rmtree(left, ignore_errors=True)
         with tempfile.TemporaryDirectory(prefix=".snapshot-", dir=run.path) as folder:
             yield Path(folder)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from typing import Final
 
 import click
 
@@ -19,6 +20,9 @@ from evmesh.network.cluster.process import ProcessRecord
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import BadInput, nearest
 from evmesh.node.config import SYNC_MODES
+
+START_SECONDS: Final = 60.0
+"""Longer than the first limit of ``evmesh up``, because a fast sync is part of a node's start."""
 
 
 @click.command(epilog="\b\nExamples:\n  evmesh kill n3\n  evmesh kill n3 --after-effects 3\n  evmesh restart n3\n")
@@ -90,7 +94,11 @@ Examples:
 @click.option("--sync", help="How it gets the chain without a database: full or fast.")
 @click.option("--tear-log", is_flag=True, help="Kill it and add an incomplete record to its consensus log.")
 @click.option("--mutate", metavar="BUG", help="Start it with a seeded bug in its EVM; 'list' shows all.")
-@click.option("--timeout", type=Number(min=0), help="Seconds to wait. Default: as long as it catches up.")
+@click.option(
+    "--timeout",
+    type=Number(min=0),
+    help=f"Seconds to wait. Default: {START_SECONDS:g} for the start, then as long as it catches up.",
+)
 @on_network(must_run=False)
 def restart(
     run: RunDirectory,
@@ -125,7 +133,7 @@ def restart(
         bug_file.unlink(missing_ok=True)
     else:
         bug_file.write_text(mutate + "\n", "ascii")
-    record = fault_hands.start(run, node, timeout)
+    record = fault_hands.start(run, node, START_SECONDS if timeout is None else timeout)
     client = NodeClient(entry.url, node)
     first = client.block_number()
     others = [] if no_wait else [other for other in running_clients(run) if other.name != node]

@@ -28,7 +28,7 @@ def wait_caught_up(
     seconds: float | None,
     report: Callable[[int], None],
 ) -> None:
-    """Wait until ``node`` has come from the block ``first`` to ``head``. ``report`` gets its block. Raises TimedOut.
+    """Wait until ``node`` has synced from block ``first`` to ``head``. ``report`` gets its height. Raises TimedOut.
 
     Without ``seconds`` it waits as long as the node gains on the ``others``. A rising head would not be enough, because
     a ``pos`` node that is cut off makes blocks of its own.

@@ -117,7 +117,7 @@ def start(run: RunDirectory, name: str, server: WarmServer | None = None) -> Pro
         return running
     folder = folder_of(run, name)
     folder.mkdir(exist_ok=True)
-    with process.locked(folder / "lock"):  # else two commands could start two, and ``down`` would know only one
+    with process.locked(folder / "lock"):  # else two commands could each start one, and ``down`` knows only one
         return record_of(run, name) or _start_new(run, name, server)
 
 

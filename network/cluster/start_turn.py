@@ -1,4 +1,4 @@
-"""Makes ``evmesh up`` commands take turns, from their look at names and ports until their nodes listen.
+"""Makes ``evmesh up`` commands take turns, from the check of name and ports until the nodes listen.
 
 Otherwise two commands see the same network stopped or the same ports free, and each overwrites the other's files.
 """
