@@ -21,8 +21,8 @@ from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import BadInput, nearest
 from evmesh.node.config import SYNC_MODES
 
-START_SECONDS: Final = 60.0
-"""Longer than the first limit of ``evmesh up``, because a fast sync is part of a node's start."""
+READY_SECONDS: Final = 60.0
+"""How long ``restart`` waits for the node's ready line. A fast sync comes before that line."""
 
 
 @click.command(epilog="\b\nExamples:\n  evmesh kill n3\n  evmesh kill n3 --after-effects 3\n  evmesh restart n3\n")
@@ -97,7 +97,7 @@ Examples:
 @click.option(
     "--timeout",
     type=Number(min=0),
-    help=f"Seconds to wait. Default: {START_SECONDS:g} for the start, then as long as it catches up.",
+    help=f"Seconds to wait. Default: {READY_SECONDS:g} for the start, then as long as it catches up.",
 )
 @on_network(must_run=False)
 def restart(
@@ -133,7 +133,7 @@ def restart(
         bug_file.unlink(missing_ok=True)
     else:
         bug_file.write_text(mutate + "\n", "ascii")
-    record = fault_hands.start(run, node, START_SECONDS if timeout is None else timeout)
+    record = fault_hands.start(run, node, READY_SECONDS if timeout is None else timeout)
     client = NodeClient(entry.url, node)
     first = client.block_number()
     others = [] if no_wait else [other for other in running_clients(run) if other.name != node]

@@ -10,8 +10,8 @@ from evmesh.network.cluster.readiness import wait_until
 from evmesh.network.failures import TimedOut
 from evmesh.network.patience import patient
 
-ROUND_SECONDS: Final = 60.0
-"""Without a limit from the caller, the node must come closer to the others in each period of this length."""
+STALL_SECONDS: Final = 60.0
+"""Without a limit from the caller, the wait ends if the node has not come closer to the others in this time."""
 
 
 def highest_head(clients: Sequence[NodeClient]) -> int | None:
@@ -34,7 +34,7 @@ def wait_caught_up(
     a ``pos`` node that is cut off makes blocks of its own.
     """
     number, behind = first, head - first
-    limit = ROUND_SECONDS if seconds is None else seconds
+    limit = STALL_SECONDS if seconds is None else seconds
 
     def arrived() -> bool:
         nonlocal number

@@ -139,7 +139,7 @@ def _start_new(run: RunDirectory, name: str, server: WarmServer | None) -> Proce
     return record
 
 
-def restart_observers(run: RunDirectory) -> None:
+def restart_judge_and_page(run: RunDirectory) -> None:
     """Start the judge and the page again if they have ended, as they do a minute after the last node. Raises Failure.
 
     A judge that has found a broken rule is not replaced, so that its verdict stays.

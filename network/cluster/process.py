@@ -162,7 +162,10 @@ def tail(path: Path, lines: int) -> list[str]:
 
 @contextlib.contextmanager
 def locked(path: Path) -> Iterator[None]:
-    """Wait until no other process holds the lock of this file, and hold it during the block."""
+    """Wait until no other process holds the lock of this file, and hold it during the block.
+
+    Unlike the lock of caches it creates no folder, so that it cannot bring back a deleted network.
+    """
     descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX)

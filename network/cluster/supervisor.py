@@ -215,7 +215,7 @@ def restart_node(run: RunDirectory, name: str, seconds: float | None = None) -> 
     except BaseException:
         process.kill_all([record])
         raise
-    companion.restart_observers(run)
+    companion.restart_judge_and_page(run)
     return record
 
 

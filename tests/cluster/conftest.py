@@ -223,6 +223,16 @@ def own_cluster(shell):
     shell.run("down", one.name, "--remove", "--timeout", "3")
 
 
+@pytest.fixture
+def stopped(shell):
+    """Two nodes that have run and were stopped, with their judge and page."""
+    one = shell.up("--nodes", "2")
+    shell.json("down", one.name)
+    yield one
+    one.close()
+    shell.run("down", one.name, "--remove")
+
+
 @pytest.fixture(scope="module")
 def browser():
     """A headless Chromium."""

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from evmesh.network.client import guarded
-from evmesh.network.cluster import ports, start_turn
+from evmesh.network.cluster import companion, ports, process, start_turn
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.cluster.supervisor import restart_node
 from evmesh.network.failures import Failure
@@ -19,15 +19,6 @@ from evmesh.network.cluster.run_directory import RunDirectory
 for index in range(100):
     RunDirectory(Path(sys.argv[1])).add_contract(f"{sys.argv[2]}{index}", "0x" + "11" * 20, [])
 """
-
-
-@pytest.fixture
-def stopped(shell):
-    one = shell.up("--nodes", "2", "--no-page")
-    shell.json("down", one.name)
-    yield one
-    one.close()
-    shell.run("down", one.name, "--remove")
 
 
 @pytest.mark.parametrize("words", [("--resume",), ("--clean", "--port", "0", "--nodes", "2")], ids=["resume", "clean"])
@@ -58,6 +49,15 @@ def test_one_of_several_restarts_starts_the_node(stopped):
         results = list(commands.map(guarded(lambda _: restart_node(run, "n0")), range(3)))
     assert [result for result in results if not isinstance(result, Failure)] == [run.running()["n0"]]
     assert sum("n0 is already running" in str(result) for result in results) == 2
+
+
+def test_commands_at_the_same_time_start_one_judge(stopped):
+    run = RunDirectory(stopped.run_dir)
+    with ThreadPoolExecutor(4) as commands:
+        judges = set(commands.map(lambda _: companion.start(run, companion.COMPANION_JUDGE), range(4)))
+    process.kill_all(judges)
+    process.reap()
+    assert len(judges) == 1
 
 
 def test_no_deployed_contract_is_forgotten(tmp_path):

@@ -1,22 +1,10 @@
 """``evmesh restart`` brings back what a node's network needs, and waits for a node as long as it catches up."""
 
-from concurrent.futures import ThreadPoolExecutor
-
 import pytest
 
 from evmesh.network.cluster import catching_up, companion, process
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import TimedOut
-
-
-@pytest.fixture
-def stopped(shell):
-    """A network of one node that has run. The judge and the page also end a minute after the last node was killed."""
-    one = shell.up("--nodes", "1")
-    shell.json("down", one.name)
-    yield one
-    one.close()
-    shell.run("down", one.name, "--remove")
 
 
 def test_the_judge_and_the_page_come_back_with_the_first_node(stopped):
@@ -35,19 +23,10 @@ def test_a_verdict_stays_and_no_new_judge_replaces_it(stopped):
     assert (code, "two blocks are final" in err) == (3, True)
 
 
-def test_commands_at_the_same_time_start_one_judge(stopped):
-    run = RunDirectory(stopped.run_dir)
-    with ThreadPoolExecutor(4) as commands:
-        judges = set(commands.map(lambda _: companion.start(run, companion.COMPANION_JUDGE), range(4)))
-    process.kill_all(judges)
-    process.reap()
-    assert len(judges) == 1
-
-
 @pytest.fixture
 def behind_and_ahead(shell, monkeypatch):
-    """Two development nodes, ten blocks apart, whose heads only the test moves. A round is one look."""
-    monkeypatch.setattr(catching_up, "ROUND_SECONDS", 0)
+    """Two development nodes, ten blocks apart. Only the test mines, and the wait checks for a stall after each look."""
+    monkeypatch.setattr(catching_up, "STALL_SECONDS", 0)
     networks = [shell.up("--dev", "--nodes", "1", "--no-page", block_time=None) for _ in range(2)]
     behind, ahead = (network.clients[0] for network in networks)
     ahead.call("anvil_mine", 10)
