@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from contextlib import ExitStack
 from dataclasses import asdict
 from typing import Any
 
@@ -13,7 +14,8 @@ from evmesh.network.amounts import format_ether
 from evmesh.network.cli.output import Output, seconds, shorten, shown
 from evmesh.network.cluster import run_directory
 from evmesh.network.cluster.observer import clients_of
-from evmesh.network.cluster.run_directory import NetworkFile
+from evmesh.network.cluster.run_directory import NetworkFile, RunDirectory
+from evmesh.network.cluster.start_turn import turn_to_start
 from evmesh.network.cluster.supervisor import Supervisor
 from evmesh.network.cluster.warm_server import WarmServer
 from evmesh.network.demo import Demo, Verdict
@@ -25,8 +27,14 @@ from evmesh.node.runtime.platform import processes
 
 def carry_out(server: WarmServer, values: Mapping[str, object], once: bool, out: Output) -> None:
     """Run all steps. Raises Disagreement if nodes differ, Failure if a step fails."""
-    wanted = Manifest().with_values({**values, "page": not once}, "command line")
-    run = begin(wanted.checked(), report=out.progress)
+    wanted = Manifest().with_values({**values, "page": not once}, "command line").checked()
+    with ExitStack() as turn:
+        if wanted.port != 0:
+            turn.enter_context(turn_to_start(out.progress))
+        _run(server, begin(wanted, report=out.progress), turn.close, once, out)
+
+
+def _run(server: WarmServer, run: RunDirectory, end_turn: Callable[[], None], once: bool, out: Output) -> None:
     run_directory.mark_latest(run)
     network = run.network()
     supervisor = Supervisor(run, out.progress)
@@ -34,14 +42,15 @@ def carry_out(server: WarmServer, values: Mapping[str, object], once: bool, out:
     with interrupts.RunningNodes():
         try:
             supervisor.start(server)
+            supervisor.open_page()
             supervisor.wait_connected()
+            end_turn()
             out.progress(f"ready after {processes.seconds_since_start():.1f} s · run dir {run.path}")
             job = Demo(clients_of(network), funded_accounts(network), network.chain_id, out.progress)
             verdict = job.run()
             keep = not once
             if keep:
                 supervisor.judge()
-                supervisor.open_page()
             _show(out, network, verdict, once)
         except KeyboardInterrupt:
             out.progress("interrupted; stopping the network")

@@ -9,6 +9,7 @@ import threading
 from collections import Counter
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor, wait
+from functools import partial
 from pathlib import Path
 
 import click
@@ -26,6 +27,7 @@ from evmesh.network.cluster.fault_words import node_list
 from evmesh.network.cluster.observer import compare, paused_nodes, running_clients
 from evmesh.network.cluster.plan_player import Step, play
 from evmesh.network.cluster.run_directory import RunDirectory
+from evmesh.network.cluster.turns import load_number, sending_from
 from evmesh.network.failures import BadInput, Disagreement, Failure, TimedOut
 from evmesh.network.faults.kinds import Group
 from evmesh.network.faults.link_faults import cut_links
@@ -98,7 +100,9 @@ def load(
     clients = _chosen_clients(run, node_names)
     out.progress(f"giving ether to {senders} senders, and deploying the contracts")
     best_first = _fewest_faults_first(run, clients)
-    stage = Stage(best_first, funded_accounts(network), network.chain_id, _sender_seed(network.mnemonic, seed))
+    number = click.get_current_context().with_resource(load_number(run))
+    sender_seed = _sender_seed(network.mnemonic, seed, number)
+    stage = Stage(best_first, funded_accounts(network), network.chain_id, sender_seed, partial(sending_from, run))
     accounts = stage.senders(senders)
     draws = [(kind, stage.draw(kind, accounts)) for kind in chosen]
     behind = ",".join(stage.wait_for_other_nodes())
@@ -159,12 +163,13 @@ def _fewest_faults_first(run: RunDirectory, clients: list[NodeClient]) -> list[N
     return sorted(clients, key=lambda client: (cut[client.name], own[client.name], spoiled[client.name]))
 
 
-def _sender_seed(mnemonic: str, seed: int) -> bytes:
+def _sender_seed(mnemonic: str, seed: int, number: int) -> bytes:
     """The seed for the senders' keys.
 
-    It is the same for each load with this network and seed, so the senders still have ether.
+    It is the same for each load with this network and seed, so the senders still have ether. Loads that run at the
+    same time differ in ``number``, because they cannot share nonces.
     """
-    return hashlib.sha512(f"{mnemonic} load {seed}".encode()).digest()
+    return hashlib.sha512(f"{mnemonic} load {seed}{f' {number}' if number else ''}".encode()).digest()
 
 
 def _show(out: Output, report: Report) -> None:

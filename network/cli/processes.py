@@ -18,6 +18,7 @@ from evmesh.network.cluster.catching_up import highest_head, wait_caught_up
 from evmesh.network.cluster.observer import running_clients
 from evmesh.network.cluster.process import ProcessRecord
 from evmesh.network.cluster.run_directory import RunDirectory
+from evmesh.network.cluster.turns import changing_node
 from evmesh.network.failures import BadInput, nearest
 from evmesh.node.config import SYNC_MODES
 
@@ -119,23 +120,24 @@ def restart(
         _check_sync_option(run, node, sync)
     if lose_disk and tear_log:
         raise BadInput("--lose-disk and --tear-log exclude each other", "a lost disk has no log")
-    if lose_disk:
-        fault_hands.lose_disk(run, node)
-    elif tear_log:
-        fault_hands.tear_log(run, node)
-    else:
-        fault_hands.stop(run, node)
-    if sync is not None:
-        run.set_sync(node, sync)
-    began = time.monotonic()
-    bug_file = run.bug_file(node)
-    if mutate is None:
-        bug_file.unlink(missing_ok=True)
-    else:
-        bug_file.write_text(mutate + "\n", "ascii")
-    record = fault_hands.start(run, node, READY_SECONDS if timeout is None else timeout)
-    client = NodeClient(entry.url, node)
-    first = client.block_number()
+    with changing_node(run, node):
+        if lose_disk:
+            fault_hands.lose_disk(run, node)
+        elif tear_log:
+            fault_hands.tear_log(run, node)
+        else:
+            fault_hands.stop(run, node)
+        if sync is not None:
+            run.set_sync(node, sync)
+        began = time.monotonic()
+        bug_file = run.bug_file(node)
+        if mutate is None:
+            bug_file.unlink(missing_ok=True)
+        else:
+            bug_file.write_text(mutate + "\n", "ascii")
+        record = fault_hands.start(run, node, READY_SECONDS if timeout is None else timeout)
+        client = NodeClient(entry.url, node)
+        first = client.block_number()
     others = [] if no_wait else [other for other in running_clients(run) if other.name != node]
     highest = highest_head(others)
     head = highest or 0

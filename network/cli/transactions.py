@@ -18,6 +18,7 @@ from evmesh.network.cli.resolve import account_of, client_of, target_of
 from evmesh.network.client import RpcError, call_request
 from evmesh.network.cluster import run_directory
 from evmesh.network.cluster.observer import running_clients
+from evmesh.network.cluster.turns import sending_from
 from evmesh.network.failures import BadInput, Failure, Interrupted
 from evmesh.network.wallet import (
     Inclusion,
@@ -101,16 +102,18 @@ class Desk:
         client = self.client
         fees = suggest_fees(client)
         gas = order.gas or self._estimated_gas(order)
-        nonce = client.nonce(self.account.address) if order.nonce is None else order.nonce
-        transaction = build(self.account, self.network.chain_id, nonce, fees, gas, order.to, order.value, order.data)
-        transaction_hash = to_data(transaction.hash)
-        stands = "perhaps sent"
-        began = time.monotonic()
+        stands = transaction_hash = ""
         try:
-            client.send_raw(transaction.encode())
-            stands = "sent, still pending"
-            add(transaction_hash)
-            known = nodes_that_know(running_clients(self.run, 5.0), transaction_hash, _PENDING_SECONDS)
+            # The turn lasts until the other nodes have the transaction, because the next command may ask one of them.
+            with sending_from(self.run, self.account.address):
+                nonce = client.nonce(self.account.address) if order.nonce is None else order.nonce
+                signed = build(self.account, self.network.chain_id, nonce, fees, gas, order.to, order.value, order.data)
+                transaction_hash, stands = to_data(signed.hash), "perhaps sent"
+                began = time.monotonic()
+                client.send_raw(signed.encode())
+                stands = "sent, still pending"
+                add(transaction_hash)
+                known = nodes_that_know(running_clients(self.run, 5.0), transaction_hash, _PENDING_SECONDS)
             if known:
                 add(f"pending on {','.join(known)} ({seconds(max(known.values()))})")
             if self._wait == "none":
@@ -130,6 +133,8 @@ class Desk:
                     by = self._proposer(inclusion)
                 add(f"finalized{f' in #{inclusion.block_number}' if moved else ''} ({seconds(finalized)})")
         except KeyboardInterrupt:
+            if not stands:
+                raise
             raise Interrupted(f"{stands}: {transaction_hash}", hash=transaction_hash) from None
         sent = Sent(transaction_hash, known, inclusion, by, finalized)
         if not inclusion.succeeded:

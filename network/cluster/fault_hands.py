@@ -18,6 +18,7 @@ from evmesh.network.cluster.process import ProcessRecord, send_signal
 from evmesh.network.cluster.readiness import wait_until
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.cluster.supervisor import restart_node
+from evmesh.network.cluster.turns import changing_node
 from evmesh.network.failures import Failure
 from evmesh.network.faults.kinds import BYZANTINE, CUTS, GONE_WITH_THE_PROCESS, KINDS, Group
 from evmesh.network.faults.link_faults import Link, spoiled_links
@@ -188,24 +189,27 @@ def stop(run: RunDirectory, node: str, hard: bool = False) -> None:
 
 def start(run: RunDirectory, node: str, seconds: float | None = None) -> ProcessRecord:
     """Start a stopped node. This ends the fault that stopped it. Raises Failure, TimedOut."""
-    forget(run, node, ["kill-between-effects"])  # else the program that kills itself would be started
-    record = restart_node(run, node, seconds)
-    forget(run, node, GONE_WITH_THE_PROCESS)
+    with changing_node(run, node):
+        forget(run, node, ["kill-between-effects"])  # else the program that kills itself would be started
+        record = restart_node(run, node, seconds)
+        forget(run, node, GONE_WITH_THE_PROCESS)
     return record
 
 
-def restart(run: RunDirectory, node: str) -> ProcessRecord:
-    """Stop a node if it runs, and start it. Raises Failure, TimedOut."""
-    stop(run, node)
-    return start(run, node)
+def restart(run: RunDirectory, node: str, hard: bool = False) -> ProcessRecord:
+    """Stop a node if it runs, or kill it with ``hard``, and start it. Raises Failure, TimedOut."""
+    with changing_node(run, node):
+        stop(run, node, hard)
+        return start(run, node)
 
 
 def kill_between_effects(run: RunDirectory, node: str, effects: int) -> None:
     """Start a node that kills itself after so many effects of its engine."""
-    stop(run, node)
-    note(run, FaultAction(0, "kill-between-effects", (node,), {"effects": effects}))
-    with contextlib.suppress(Failure):  # it may die before it is ready
-        restart_node(run, node)
+    with changing_node(run, node):
+        stop(run, node)
+        note(run, FaultAction(0, "kill-between-effects", (node,), {"effects": effects}))
+        with contextlib.suppress(Failure):  # it may die before it is ready
+            restart_node(run, node)
 
 
 # ---- clocks
@@ -269,16 +273,18 @@ def make_room(run: RunDirectory, node: str) -> None:
 
 def lose_disk(run: RunDirectory, node: str) -> None:
     """Kill a node and delete its database."""
-    stop(run, node, hard=True)
-    node_disk.lose_disk(run, node)
-    note(run, FaultAction(0, "lost-disk", (node,)))
+    with changing_node(run, node):
+        stop(run, node, hard=True)
+        node_disk.lose_disk(run, node)
+        note(run, FaultAction(0, "lost-disk", (node,)))
 
 
 def tear_log(run: RunDirectory, node: str) -> None:
     """Kill a node and write an incomplete record to its consensus log. Raises Failure."""
     node_disk.check_has_log(run, node)
-    stop(run, node, hard=True)
-    node_disk.tear_log(run, node)
+    with changing_node(run, node):
+        stop(run, node, hard=True)
+        node_disk.tear_log(run, node)
 
 
 # ---- lies
@@ -290,30 +296,31 @@ def begin_lie(run: RunDirectory, fault: FaultAction, twin_peers: Iterable[str] =
     Raises Failure.
     """
     node = fault.targets[0]
-    if fault.kind == "twins":
-        end_lies(run, node)  # the node's process stays, so it would go on with an earlier lie
-        note(run, fault)
-        try:
-            byzantine.start_twin(run, node, tuple(twin_peers))
-        except Failure:
-            end_lies(run, node)
-            raise
-        return
-    byzantine.stop_twin(run, node)
-    note(run, fault, BYZANTINE)
-    stop(run, node, hard=fault.kind == "amnesia")
-    if fault.kind == "amnesia":
-        node_disk.forget_votes(run, node)
-    start(run, node)
+    with changing_node(run, node):
+        if fault.kind == "twins":
+            end_lies(run, node)  # the node's process stays, so it would go on with an earlier lie
+            note(run, fault)
+            try:
+                byzantine.start_twin(run, node, tuple(twin_peers))
+            except Failure:
+                end_lies(run, node)
+                raise
+            return
+        byzantine.stop_twin(run, node)
+        note(run, fault, BYZANTINE)
+        stop(run, node, hard=fault.kind == "amnesia")
+        if fault.kind == "amnesia":
+            node_disk.forget_votes(run, node)
+        start(run, node)
 
 
 def end_lies(run: RunDirectory, node: str) -> None:
     """Make a node honest again."""
-    lied = forget(run, node, BYZANTINE)
-    byzantine.stop_twin(run, node)
-    if any(fault.kind not in byzantine.BY_PROCESS for fault in lied):
-        stop(run, node)
-        start(run, node)
+    with changing_node(run, node):
+        lied = forget(run, node, BYZANTINE)
+        byzantine.stop_twin(run, node)
+        if any(fault.kind not in byzantine.BY_PROCESS for fault in lied):
+            restart(run, node)
 
 
 # ---- any kind
@@ -335,9 +342,10 @@ _BEGIN: Final[Mapping[str, Hand]] = {
 
 
 def _ensure_runs(run: RunDirectory, node: str) -> None:
-    record = run.record(node)
-    if record is None or not record.alive:
-        start(run, node)
+    with changing_node(run, node):
+        record = run.record(node)
+        if record is None or not record.alive:
+            start(run, node)
 
 
 _END: Final[Mapping[str, Hand]] = {

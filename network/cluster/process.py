@@ -161,14 +161,15 @@ def tail(path: Path, lines: int) -> list[str]:
 
 
 @contextlib.contextmanager
-def locked(path: Path) -> Iterator[None]:
+def locked(path: Path, wait: bool = True) -> Iterator[None]:
     """Wait until no other process holds the lock of this file, and hold it during the block.
 
-    Unlike the lock of caches it creates no folder, so that it cannot bring back a deleted network.
+    Unlike the lock of caches it creates no folder, so that it cannot bring back a deleted network. Without
+    ``wait`` it raises BlockingIOError if the lock is held.
     """
     descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX)
+        fcntl.flock(descriptor, fcntl.LOCK_EX | (0 if wait else fcntl.LOCK_NB))
         yield
     finally:
         os.close(descriptor)

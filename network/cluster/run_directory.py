@@ -14,6 +14,7 @@ one.
     remote/                 the process that fetches another chain's state: source.json (URLs, mode 0600), facts/
     stopped                 exists if a user has stopped the whole network
     violation.json          the broken rule, if there is one
+    .*.lock n0/lock         empty files whose locks make commands take turns
     n0/node.toml            the configuration of a node
     n0/node.key             its p2p key (mode 0600)
     n0/validator.key        its validator key (mode 0600), if it has one

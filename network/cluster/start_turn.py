@@ -1,4 +1,4 @@
-"""Makes ``evmesh up`` commands take turns, from the check of name and ports until the nodes listen.
+"""Makes ``up`` and ``demo`` commands take turns, from the check of name and ports until the nodes listen.
 
 Otherwise two commands see the same network stopped or the same ports free, and each overwrites the other's files.
 """
@@ -32,7 +32,7 @@ def turn_to_start(report: Callable[[str], None]) -> Iterator[None]:
             folder = os.open(state_home(), os.O_RDONLY)
             held.callback(os.close, folder)
             if not _lock(folder, QUIET_SECONDS):
-                report("waiting for another evmesh up")
+                report("waiting for another network to start")
                 _lock(folder, patient(WAIT_SECONDS))
         yield
 

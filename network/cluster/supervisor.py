@@ -17,6 +17,7 @@ from evmesh.network.cluster.fault_board import Board, change_board, read_board
 from evmesh.network.cluster.observer import clients_of
 from evmesh.network.cluster.process import ProcessRecord
 from evmesh.network.cluster.run_directory import RunDirectory
+from evmesh.network.cluster.turns import changing_node
 from evmesh.network.cluster.warm_server import WarmServer, exit_words
 from evmesh.network.failures import Failure
 from evmesh.network.faults.steered_clock import CLOCK_FILE
@@ -208,7 +209,7 @@ class Supervisor:
 
 def restart_node(run: RunDirectory, name: str, seconds: float | None = None) -> ProcessRecord:
     """Start one stopped node as a separate process. Raises Failure."""
-    with process.locked(run.node_dir(run.node(name).name) / "lock"):  # of two commands, only one may start it
+    with changing_node(run, name):
         record = _spawn(run, name)
     try:
         readiness.wait_ready(run, {name: record}, seconds, process.reap)

@@ -5,9 +5,10 @@ The subclasses cause faults and let time pass. Everything else is here and uses 
 
 from __future__ import annotations
 
+import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import suppress
+from contextlib import AbstractContextManager, suppress
 from typing import Any, Final, Self
 
 from evmesh.network.accounts import Account, checksum_address
@@ -67,6 +68,7 @@ class Net(ABC):
         self.chain_id = chain_id
         self.contracts = Contracts.of_the_package()
         """The known contracts: those from ``deploy``, and those that all networks have."""
+        self._sending = threading.Lock()
 
     def __enter__(self) -> Self:
         return self
@@ -279,9 +281,14 @@ class Net(ABC):
         target = None if to is None else address_of(to, self.accounts)
         wei, content = wei_of(value), data_of(data)
         limit = whole_number("gas", gas) if gas else estimate_gas(client, account, target, wei, content, abi)
-        position = client.nonce(account.address) if nonce is None else whole_number("nonce", nonce)
-        signed = build(account, self.chain_id, position, suggest_fees(client), limit, target, wei, content)
-        return client.send_raw(signed.encode())
+        with self._sending_from(account):
+            position = client.nonce(account.address) if nonce is None else whole_number("nonce", nonce)
+            signed = build(account, self.chain_id, position, suggest_fees(client), limit, target, wei, content)
+            return client.send_raw(signed.encode())
+
+    def _sending_from(self, account: Account) -> AbstractContextManager[object]:
+        """Keeps other threads from taking the same nonce."""
+        return self._sending
 
     def deploy(self, artifact: AnyArtifact, *arguments: Any, sender: Who = 0, node: Which | None = None) -> Contract:
         """Deploy a bundled contract by name, an artifact file, or its JSON. Waits until it is in a block."""

@@ -8,9 +8,11 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Any, Final
 
+from evmesh.network.accounts import Account
 from evmesh.network.call_stack import CallStacks
 from evmesh.network.client import NodeClient
 from evmesh.network.cluster import companion, fault_hands
@@ -21,6 +23,7 @@ from evmesh.network.cluster.readiness import wait_until
 from evmesh.network.cluster.reports import Reports, take_reports
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.cluster.supervisor import Supervisor
+from evmesh.network.cluster.turns import sending_from
 from evmesh.network.cluster.warm_server import WarmServer
 from evmesh.network.failures import Busy
 from evmesh.network.faults.vocabulary import FaultAction
@@ -66,6 +69,9 @@ class ProcessNet(Net):
     def _reports(self) -> Reports | None:
         return take_reports(self.run, times=True)
 
+    def _sending_from(self, account: Account) -> AbstractContextManager[object]:
+        return sending_from(self.run, account.address)
+
     def sleep(self, seconds: float) -> None:
         """Let time pass."""
         time.sleep(seconds)
@@ -90,8 +96,7 @@ class ProcessNet(Net):
         fault_hands.heal(self.run)
 
     def _restart(self, node: Node) -> None:
-        fault_hands.stop(self.run, node.name, hard=True)
-        fault_hands.start(self.run, node.name)
+        fault_hands.restart(self.run, node.name, hard=True)
         node.client.close()
 
     def honest(self, which: Which) -> None:

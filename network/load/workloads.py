@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 from typing import Final
 
@@ -123,21 +124,28 @@ def signed(order: Order, sender: Account, nonce: int, chain_id: int, fees: Fees)
 class Stage:
     """Makes the accounts and contracts that a load needs, with the network's funded accounts."""
 
-    def __init__(self, clients: Sequence[NodeClient], funded: Sequence[Account], chain_id: int, seed: bytes) -> None:
+    def __init__(
+        self,
+        clients: Sequence[NodeClient],
+        funded: Sequence[Account],
+        chain_id: int,
+        seed: bytes,
+        sending_from: Callable[[Address], AbstractContextManager[object]] = nullcontext,
+    ) -> None:
         """It sends its transactions to the first of ``clients``. ``seed``: for the senders' keys.
 
-        Raises Failure if no account has ether.
+        ``sending_from`` keeps other commands from taking the same nonce. Raises Failure if no account has ether.
         """
         self._client = clients[0]
         self._clients = clients
         self._chain_id = chain_id
         self._seed = seed
+        self._sending_from = sending_from
         self._last_included = ""
         """The hash of a transaction in the last block of the setup."""
         self._rich = [account for account in funded if self._client.balance(account.address) > ETHER]
         if not self._rich:
             raise Failure("none of the network's accounts has ether", "start it with --accounts 10, or --fund")
-        self._nonces = {account.address: self._client.nonce(account.address) for account in self._rich}
 
     def senders(self, count: int) -> list[Account]:
         """Make so many accounts with ether. Raises Failure, TimedOut."""
@@ -184,11 +192,10 @@ class Stage:
         return Address(bytes.fromhex(receipt["contractAddress"][2:]))
 
     def _send(self, payer: Account, to: Address | None, gas: int, value: int, data: bytes = b"") -> str:
-        nonce = self._nonces[payer.address]
         fees = Fees(100 * GWEI + FEES.max_priority_fee_per_gas, FEES.max_priority_fee_per_gas)
-        sent = self._client.send_raw(build(payer, self._chain_id, nonce, fees, gas, to, value, data).encode())
-        self._nonces[payer.address] = nonce + 1
-        return sent
+        with self._sending_from(payer.address):
+            nonce = self._client.nonce(payer.address)
+            return self._client.send_raw(build(payer, self._chain_id, nonce, fees, gas, to, value, data).encode())
 
     def _wait(self, hashes: Sequence[str]) -> None:
         """Wait until all are in blocks of the first node."""

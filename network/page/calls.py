@@ -7,7 +7,6 @@
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -15,6 +14,7 @@ from evmesh.network.accounts import Account, parse_address
 from evmesh.network.amounts import is_bare, parse_amount
 from evmesh.network.client import NodeClient, NodeUnreachable, RpcError, ask_all, call_request
 from evmesh.network.cluster.run_directory import RunDirectory
+from evmesh.network.cluster.turns import sending_from
 from evmesh.network.failures import BadInput, Failure
 from evmesh.network.load.contracts import functions_of
 from evmesh.network.page.account_view import senders
@@ -35,7 +35,6 @@ class Calls:
         self._run = run
         self._network = run.network()
         self._explorer = explorer
-        self._sending = threading.Lock()
 
     def call(self, wanted: Mapping[str, Any]) -> dict[str, Any]:
         """The results of a call on all chosen nodes. Raises BadInput and Failure."""
@@ -88,7 +87,7 @@ class Calls:
             if contract is None:
                 raise BadInput(f"no known functions of {to_data(address)}", "add its artifact first")
             _, data = _call_data(contract, wanted)
-        with self._sending:  # two at the same time would use the same nonce
+        with sending_from(self._run, account.address):
             try:
                 gas = estimate_gas(client, account, address, value, data, contracts.errors(contract))
                 nonce = client.nonce(account.address)

@@ -1,13 +1,15 @@
-"""Commands that run at the same time, as in a parallel build, leave no process that ``down`` does not know."""
+"""Commands that run at the same time, as in a parallel build, work as if they had run one after the other."""
 
+import json
 import subprocess
 import sys
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 
 import pytest
 
+import evmesh
 from evmesh.network.client import guarded
-from evmesh.network.cluster import companion, ports, process, start_turn
+from evmesh.network.cluster import byzantine, companion, fault_hands, lies, ports, process, start_turn, turns
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.cluster.supervisor import restart_node
 from evmesh.network.failures import Failure
@@ -16,9 +18,25 @@ ADD_CONTRACTS = """
 import sys
 from pathlib import Path
 from evmesh.network.cluster.run_directory import RunDirectory
+run = RunDirectory(Path(sys.argv[1]))
 for index in range(100):
-    RunDirectory(Path(sys.argv[1])).add_contract(f"{sys.argv[2]}{index}", "0x" + "11" * 20, [])
+    run.add_artifacts(Path(f"{sys.argv[2]}{index}.json"))
+    run.add_contract(f"{sys.argv[2]}{index}", "0x" + "11" * 20, [])
 """
+WAIT_FOR_GOSSIP = """
+import runpy
+from evmesh.network.cli import transactions
+transactions._PENDING_SECONDS = 60  # on a busy machine gossip can take longer than a command waits
+runpy.run_module("evmesh.network", run_name="__main__")
+"""
+
+
+def at_once(cluster, *commands):
+    """The JSON documents of commands that run at the same time and must all succeed."""
+    started = [cluster.shell.start(*words, "--network", cluster.name, "--json") for words in commands]
+    outputs = [one.communicate() for one in started]
+    assert [one.returncode for one in started] == [0] * len(started), outputs
+    return [json.loads(out) for out, _ in outputs]
 
 
 @pytest.mark.parametrize("words", [("--resume",), ("--clean", "--port", "0", "--nodes", "2")], ids=["resume", "clean"])
@@ -40,7 +58,7 @@ def test_a_start_that_hangs_does_not_block_the_others_for_long(tmp_path, monkeyp
     with start_turn.turn_to_start(said.append):
         assert said == []
         with start_turn.turn_to_start(said.append):
-            assert said == ["waiting for another evmesh up"]
+            assert said == ["waiting for another network to start"]
 
 
 def test_one_of_several_restarts_starts_the_node(stopped):
@@ -64,4 +82,56 @@ def test_no_deployed_contract_is_forgotten(tmp_path):
     command = [sys.executable, "-c", ADD_CONTRACTS, str(tmp_path)]
     deployers = [subprocess.Popen([*command, name]) for name in "abc"]
     assert [deployer.wait() for deployer in deployers] == [0, 0, 0]
-    assert len(RunDirectory(tmp_path).contracts()) == 300
+    run = RunDirectory(tmp_path)
+    assert (len(run.contracts()), len(run.artifact_places())) == (300, 300)
+
+
+@pytest.mark.parametrize("nodes", [["n0"] * 4, ["n0", "n1", "n2", "n3"]], ids=["one node", "four nodes"])
+def test_equal_deployments_give_different_contracts(cluster, nodes):
+    def deploy(node):
+        command = [sys.executable, "-c", WAIT_FOR_GOSSIP, "deploy", "Counter", "--node", node, "--json"]
+        document = subprocess.check_output([*command, "--network", cluster.name], env=cluster.shell.environment)
+        return json.loads(document)["address"]
+
+    with ThreadPoolExecutor(4) as commands:
+        assert len(set(commands.map(deploy, nodes))) == 4
+
+
+def test_sending_needs_no_writable_folder(tmp_path):
+    run = RunDirectory(tmp_path / "missing")
+    with turns.sending_from(run, bytes(20)), turns.load_number(run) as number:
+        assert (number, run.path.exists()) == (0, False)
+
+
+def test_threads_that_send_from_one_account_get_different_nonces():
+    with evmesh.start(nodes=1) as net, ThreadPoolExecutor(8) as threads:
+        hashes = list(threads.map(lambda _: net.send(0, 1, value=1), range(24)))
+        assert len({net.wait_included(sent)["transactionHash"] for sent in hashes}) == 24
+
+
+def test_two_loads_have_their_own_senders(cluster):
+    load = ("load", "--rate", "20", "--for", "1s", "--senders", "12")
+    assert [report["final"] for report in at_once(cluster, load, load)] == [20, 20]
+
+
+def test_a_node_that_is_being_restarted_can_be_made_to_lie(stopped, monkeypatch):
+    run, command_of, commands, lying = RunDirectory(stopped.run_dir), byzantine.command_of, [], []
+
+    def after_reading_the_board(*arguments):
+        commands.append(command_of(*arguments))
+        if not lying:
+            lying.append(other_command.submit(lies.tell, run, "n0", "silent-voter"))
+            wait(lying, 0.5)  # time to get in between, if nothing stops it
+        return commands[-1]
+
+    monkeypatch.setattr(byzantine, "command_of", after_reading_the_board)
+    with ThreadPoolExecutor(1) as other_command:
+        fault_hands.restart(run, "n0")
+        lying[0].result()
+    assert [byzantine.LIAR in " ".join(command) for command in commands] == [False, True]
+    assert list(run.running()) == ["n0"]
+
+
+def test_restarts_of_a_running_node_all_succeed(own_cluster):
+    restarted = at_once(own_cluster, *[("restart", "n3", "--no-wait")] * 3)
+    assert len({one["pid"] for one in restarted}) == 3

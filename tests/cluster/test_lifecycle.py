@@ -192,9 +192,9 @@ def default_ports():
         yield
 
 
-@pytest.mark.campaign
-@pytest.mark.usefixtures("default_ports")
-def test_two_networks_on_default_ports(shell):
+@pytest.fixture
+def free_default_ports(default_ports):
+    """Nor has any other program."""
     for port in (8545, 8546, 30303, 30304):
         with socket.socket() as probe:
             probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -202,6 +202,19 @@ def test_two_networks_on_default_ports(shell):
                 probe.bind(("127.0.0.1", port))
             except OSError:
                 pytest.skip(f"port {port} of this machine is in use")
+
+
+@pytest.mark.campaign
+@pytest.mark.usefixtures("free_default_ports")
+def test_two_demos_start_at_the_same_time(shell):
+    demos = [shell.start("demo", "--once", "--nodes", "2", "--block-time", "0.25") for _ in range(2)]
+    errors = [demo.communicate()[1] for demo in demos]
+    assert [demo.returncode for demo in demos] == [0, 0], errors
+
+
+@pytest.mark.campaign
+@pytest.mark.usefixtures("free_default_ports")
+def test_two_networks_on_default_ports(shell):
     one = shell.json("up", "-d", "--nodes", "2")
     two = shell.json("up", "-d", "--nodes", "2")
     assert one["nodes"][0]["url"] == "http://127.0.0.1:8545"
