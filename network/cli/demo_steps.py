@@ -29,7 +29,7 @@ def carry_out(server: WarmServer, values: Mapping[str, object], once: bool, out:
     """Run all steps. Raises Disagreement if nodes differ, Failure if a step fails."""
     wanted = Manifest().with_values({**values, "page": not once}, "command line").checked()
     with ExitStack() as turn:
-        if wanted.port != 0:
+        if wanted.port != 0:  # networks on free ports do not compete
             turn.enter_context(turn_to_start(out.progress))
         _run(server, begin(wanted, report=out.progress), turn.close, once, out)
 

@@ -169,7 +169,8 @@ def _sender_seed(mnemonic: str, seed: int, number: int) -> bytes:
     It is the same for each load with this network and seed, so the senders still have ether. Loads that run at the
     same time differ in ``number``, because they cannot share nonces.
     """
-    return hashlib.sha512(f"{mnemonic} load {seed}{f' {number}' if number else ''}".encode()).digest()
+    suffix = f" {number}" if number else ""
+    return hashlib.sha512(f"{mnemonic} load {seed}{suffix}".encode()).digest()
 
 
 def _show(out: Output, report: Report) -> None:

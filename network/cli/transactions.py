@@ -104,7 +104,7 @@ class Desk:
         gas = order.gas or self._estimated_gas(order)
         stands = transaction_hash = ""
         try:
-            # The turn lasts until the other nodes have the transaction, because the next command may ask one of them.
+            # Keep the lock while the transaction spreads, because the next command may ask another node for the nonce.
             with sending_from(self.run, self.account.address):
                 nonce = client.nonce(self.account.address) if order.nonce is None else order.nonce
                 signed = build(self.account, self.network.chain_id, nonce, fees, gas, order.to, order.value, order.data)
@@ -133,7 +133,7 @@ class Desk:
                     by = self._proposer(inclusion)
                 add(f"finalized{f' in #{inclusion.block_number}' if moved else ''} ({seconds(finalized)})")
         except KeyboardInterrupt:
-            if not stands:
+            if not transaction_hash:  # nothing was sent
                 raise
             raise Interrupted(f"{stands}: {transaction_hash}", hash=transaction_hash) from None
         sent = Sent(transaction_hash, known, inclusion, by, finalized)

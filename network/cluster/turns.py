@@ -25,7 +25,7 @@ _HELD: Final = _Held()
 
 @contextlib.contextmanager
 def changing_node(run: RunDirectory, name: str) -> Iterator[None]:
-    """Nobody else starts this node or replaces its process during the block. Blocks may be nested.
+    """Lock a node, so that no other command starts or restarts it. A thread that has the lock may take it again.
 
     Raises BadInput if the node does not exist.
     """
@@ -43,23 +43,23 @@ def changing_node(run: RunDirectory, name: str) -> Iterator[None]:
 
 @contextlib.contextmanager
 def sending_from(run: RunDirectory, address: bytes) -> Iterator[None]:
-    """Nobody else takes the next nonce of this account during the block."""
+    """Lock an account, so that no other command takes its next nonce."""
     with contextlib.ExitStack() as held:
-        with contextlib.suppress(OSError):  # a user may send who cannot write to the network's folder
+        with contextlib.suppress(OSError):  # sending must also work if the network's folder is read-only
             held.enter_context(locked(run.path / f".sender-{address.hex()}.lock"))
         yield
 
 
 @contextlib.contextmanager
 def load_number(run: RunDirectory) -> Iterator[int]:
-    """The lowest number that no other load on this network has. This load has it during the block."""
+    """Reserve the lowest number that no other running load on this network has."""
     with contextlib.ExitStack() as held:
         for number in itertools.count():
             try:
                 held.enter_context(locked(run.path / f".load-{number}.lock", wait=False))
             except BlockingIOError:
                 continue
-            except OSError:  # as in sending_from
+            except OSError:  # the folder is read-only
                 pass
             break
         yield number
