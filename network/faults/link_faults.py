@@ -37,6 +37,15 @@ def cut_links(action: FaultAction, names: Iterable[str]) -> list[Link]:
     return _between(action, nodes, one_way=action.kind == "one-way-partition")
 
 
+def reaches(source: str, target: str, faults: Iterable[FaultAction], names: Sequence[str]) -> bool:
+    """Whether messages get from one node to another despite the cuts, directly or through the nodes of ``names``."""
+    cut = {link for fault in faults for link in cut_links(fault, names)}
+    reached = [source]
+    for node in reached:
+        reached += [other for other in names if other not in reached and (node, other) not in cut]
+    return target in reached
+
+
 def spoiled_links(action: FaultAction, names: Iterable[str]) -> list[Link]:
     """The connections that a delay, jitter, loss, duplication, reorder or slow link changes."""
     nodes = list(names)

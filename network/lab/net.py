@@ -5,6 +5,7 @@ The subclasses cause faults and let time pass. Everything else is here and uses 
 
 from __future__ import annotations
 
+import sys
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -12,7 +13,7 @@ from contextlib import AbstractContextManager, suppress
 from typing import Any, Final, Self
 
 from evmesh.network.accounts import Account, checksum_address
-from evmesh.network.client import Ask, RpcError, ask_all
+from evmesh.network.client import Ask, NodeUnreachable, RpcError, ask_all
 from evmesh.network.cluster.diagnosis import why
 from evmesh.network.cluster.fault_words import action
 from evmesh.network.cluster.observer import Comparison, compare
@@ -20,7 +21,7 @@ from evmesh.network.cluster.pending import why_waits
 from evmesh.network.cluster.reports import Reports
 from evmesh.network.failures import BadInput, Failure, TimedOut
 from evmesh.network.faults.kinds import KINDS, Value, lie_named
-from evmesh.network.faults.link_faults import partitions
+from evmesh.network.faults.link_faults import partitions, reaches
 from evmesh.network.faults.vocabulary import FaultAction
 from evmesh.network.lab.arguments import (
     Amount,
@@ -37,6 +38,7 @@ from evmesh.network.lab.arguments import (
 from evmesh.network.lab.members import Node
 from evmesh.network.load.contracts import Artifact, find_function, functions_of
 from evmesh.network.page.decoding import Contracts
+from evmesh.network.say import say
 from evmesh.network.wallet import build, estimate_gas, reverted, suggest_fees
 from evmesh.node.primitives.scalars import Address
 
@@ -47,6 +49,8 @@ OneOrMore = Iterable[Which] | Which
 
 CLOSED: Final = "the network is closed"
 CLOSED_HINT: Final = "use it inside its with block, or before close()"
+GOSSIP_SECONDS: Final = 5.0
+"""How long ``send`` waits until a node has the earlier transactions of an account."""
 
 
 class Net(ABC):
@@ -69,6 +73,8 @@ class Net(ABC):
         self.contracts = Contracts.of_the_package()
         """The known contracts: those from ``deploy``, and those that all networks have."""
         self._sending = threading.Lock()
+        self._last_sent_to: dict[bytes, Node] = {}
+        """For each account, the node that got its last transaction."""
 
     def __enter__(self) -> Self:
         return self
@@ -126,6 +132,10 @@ class Net(ABC):
     def _reports(self) -> Reports | None:
         """The consensus information of all nodes, or None if it is not available."""
         return None
+
+    def _faults(self) -> Sequence[FaultAction]:
+        """The active faults, or at least the cuts among them."""
+        return ()
 
     def _why(self, transaction_hash: str | None) -> list[str]:
         """Why the network does not work, or why a transaction is in no block."""
@@ -277,14 +287,38 @@ class Net(ABC):
 
         Raises Failure with the reason of a revert, or RpcError if the node rejects it.
         """
-        account, client = self.account(sender), self._node(node).client
+        account, chosen = self.account(sender), self._node(node)
+        client = chosen.client
         target = None if to is None else address_of(to, self.accounts)
         wei, content = wei_of(value), data_of(data)
         limit = whole_number("gas", gas) if gas else estimate_gas(client, account, target, wei, content, abi)
         with self._sending_from(account):
-            position = client.nonce(account.address) if nonce is None else whole_number("nonce", nonce)
+            position = self._next_nonce(account, chosen) if nonce is None else whole_number("nonce", nonce)
             signed = build(account, self.chain_id, position, suggest_fees(client), limit, target, wei, content)
-            return client.send_raw(signed.encode())
+            sent = client.send_raw(signed.encode())
+            self._last_sent_to[account.address] = chosen
+            return sent
+
+    def _next_nonce(self, account: Account, node: Node) -> int:
+        """The account's next nonce on a node, after gossip has brought it what the account sent to another one."""
+        nonce, last = node.client.nonce(account.address), self._last_sent_to.get(account.address, node)
+        if last is node:
+            return nonce
+        running = [one.name for one in self.running]
+        if last.name not in running or not reaches(last.name, node.name, self._faults(), running):
+            return nonce
+        try:
+            wanted = last.client.nonce(account.address)
+        except NodeUnreachable:
+            return nonce
+        if nonce >= wanted:
+            return nonce
+        try:
+            self._wait(lambda: node.client.nonce(account.address) >= wanted, GOSSIP_SECONDS, "gossip")
+        except TimedOut:
+            late = f"{node.name} does not have the last transaction that {account.checksummed} sent to {last.name}"
+            say(f"warning: {late}, so this one reuses a nonce; to choose one, pass nonce=", sys.stderr)
+        return node.client.nonce(account.address)
 
     def _sending_from(self, account: Account) -> AbstractContextManager[object]:
         """Keeps other threads from taking the same nonce."""

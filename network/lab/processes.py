@@ -17,6 +17,7 @@ from evmesh.network.call_stack import CallStacks
 from evmesh.network.client import NodeClient
 from evmesh.network.cluster import companion, fault_hands
 from evmesh.network.cluster.console_lines import ConsoleLines, readable
+from evmesh.network.cluster.fault_board import read_board
 from evmesh.network.cluster.observer import states_of
 from evmesh.network.cluster.process import tail
 from evmesh.network.cluster.readiness import wait_until
@@ -68,6 +69,9 @@ class ProcessNet(Net):
 
     def _reports(self) -> Reports | None:
         return take_reports(self.run, times=True)
+
+    def _faults(self) -> Sequence[FaultAction]:
+        return [fault.action for fault in read_board(self.run.path).faults]
 
     def _sending_from(self, account: Account) -> AbstractContextManager[object]:
         return sending_from(self.run, account.address)

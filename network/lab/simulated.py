@@ -1,7 +1,7 @@
 """A network in virtual time: complete nodes in this process, with a simulated clock.
 
 Everything depends on the seed: the same test with the same seed gives exactly the same run. Waiting takes no real time.
-Requests, and the test's own code between them, take no virtual time.
+Each request takes a little virtual time; the test's own code between requests takes none.
 """
 
 from __future__ import annotations
@@ -149,6 +149,9 @@ class SimulatedNet(Net):
         rules, now_ms = self._driver.scenario, clock.now_ms()
         start = Reports(rules.engine, rules.block_time_ms, (), board, {}, now_ms)
         return heard(start, states, [node.client for node in self.running], True, self._ask)
+
+    def _faults(self) -> Sequence[FaultAction]:
+        return tuple(self._driver.on)
 
     def sleep(self, seconds: float) -> None:
         """Let virtual time pass."""

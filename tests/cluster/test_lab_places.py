@@ -117,3 +117,31 @@ def test_an_offset_replaces_earlier_jumps_and_its_end_corrects_the_clock(net):
     assert hours_ahead() == 3
     net.end(offset)
     assert (hours_ahead(), faults_on(net)) == (0, [])
+
+
+def test_sends_of_one_account_through_different_nodes_are_different_transactions(net):
+    net.fault("delay", delay_ms=100)
+    hashes = [net.send(0, 1, value=1, node=index % 4) for index in range(6)]
+    assert len(set(hashes)) == 6
+    net.wait_finalized(hashes[-1], net.nodes)
+
+
+def test_a_send_waits_for_gossip_over_a_bridge(net):
+    net.fault("delay", delay_ms=100)
+    net.fault("bridge", 1, side=("n0",))
+    assert net.send(node=0) != net.send(node=2)
+
+
+def test_a_send_does_not_wait_for_gossip_that_cannot_come(net, monkeypatch):
+    net.split([0, 1])
+    monkeypatch.setattr(net, "_wait", lambda *_: pytest.fail("it waited"))
+    assert net.send(node=0) == net.send(node=2)  # the same nonce on both sides
+    net.kill(2)
+    net.send(node=3)
+
+
+def test_a_send_says_that_gossip_is_too_slow(capsys):
+    with Network(on="simulator", seed=1) as net:
+        net.fault("delay", delay_ms=60_000)
+        assert net.send(node=0) == net.send(node=1)
+    assert "n1 does not have the last transaction" in capsys.readouterr().err
