@@ -7,7 +7,7 @@ import threading
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from evmesh.network import interrupts, state_file
 from evmesh.network.cli.anvil_settings import settings_of
@@ -18,12 +18,14 @@ from evmesh.network.cluster import leftovers, port_holders, ports
 from evmesh.network.cluster.observer import clients_of
 from evmesh.network.cluster.run_directory import NetworkFile
 from evmesh.network.cluster.warm_server import WarmServer
-from evmesh.network.failures import BadInput, Failure
+from evmesh.network.failures import BadInput, Busy, Failure
 from evmesh.network.genesis import FACTORY
 from evmesh.network.manifest import Manifest, NodeManifest
 from evmesh.network.manifest_values import READERS, read_value
 from evmesh.network.provision import begin, funded_accounts
 from evmesh.node.primitives.hexadecimal import to_data
+
+_OTHER_PORT: Final = "choose another with --port, or let the system choose with --port 0"
 
 
 def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
@@ -77,6 +79,8 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
             directory.add_artifacts(*flags["artifacts"])
             clients += clients_of(directory.network())
             stay(server, directory, False, out, prepare, finish, kept=False, console=not flags["disable_console_log"])
+        except Busy as busy:  # another program took a port after the check; the message has all that the logs say
+            raise Busy(busy.sentence, _OTHER_PORT, busy.log, **busy.facts) from None
         except Failure as failure:
             keep_files |= str(directory.path) in failure.hint  # the hint points to the logs there
             raise
@@ -93,8 +97,7 @@ def _with_first_port(manifest: Manifest, port: int) -> Manifest:
     ports.check_host(manifest.host)
     leftovers.clear_ports(manifest.host, [port])
     if ports.still_busy(manifest.host, [port]):
-        hint = "choose another with --port, or let the system choose with --port 0"
-        raise port_holders.refusal(manifest.host, [port], hint)
+        raise port_holders.refusal(manifest.host, [port], _OTHER_PORT)
     return replace(manifest, node={"n0": NodeManifest(port=port)})
 
 

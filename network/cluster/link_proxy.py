@@ -18,6 +18,7 @@ from typing import Final, cast
 
 from evmesh.network.cluster.links import Wiring
 from evmesh.network.faults.link_policy import NS_PER_MS, LinkCondition, LinkPolicy
+from evmesh.node.runtime.transport import open_port
 
 WAITING_BYTES_MAX: Final = 1024 * 1024
 """The maximum amount of delayed data in one direction. Then the sender must wait."""
@@ -193,10 +194,9 @@ class LinkProxy:
 
     async def start(self) -> None:
         """Listen on the ports of all links. Raises OSError if one is in use."""
-        loop = asyncio.get_running_loop()
         for link, port in self.wiring.ports.items():
             accept = partial(Half, self, link, dialled=False)
-            self._servers.append(await loop.create_server(accept, self.wiring.host, port))
+            self._servers.append(await open_port(accept, self.wiring.host, port))
 
     def stop(self) -> None:
         """Stop listening and close all connections."""

@@ -17,6 +17,7 @@ from evmesh.node.rpc.backend import RpcLimits
 from evmesh.node.rpc.dispatch import Dispatcher
 from evmesh.node.rpc.host_check import AccessPolicy
 from evmesh.node.rpc.http_connection import HeaderCache, HttpConnection, HttpPort
+from evmesh.node.runtime.transport import open_port
 from evmesh.node.telemetry.metrics import Metrics
 
 SHUTDOWN_SECONDS: Final = 2.0
@@ -103,7 +104,7 @@ class RpcServer:
         protocol = (await self._web_server()).protocol if self._guarded else self._connection
         host, port = self._address
         try:
-            self._listener = await asyncio.get_running_loop().create_server(protocol, host, port, backlog=BACKLOG)
+            self._listener = await open_port(protocol, host, port, BACKLOG)
         except OSError as error:
             if error.errno == errno.EADDRINUSE:
                 raise PortBusy(

@@ -7,6 +7,8 @@ network can delay, drop or duplicate the same units as a TCP proxy.
 from __future__ import annotations
 
 import asyncio
+import errno
+import os
 from collections.abc import Awaitable, Callable
 from typing import Final, Protocol, cast
 
@@ -229,6 +231,18 @@ async def _accept(on_connection: OnConnection, connection: Connection) -> None:
     await on_connection(connection)
 
 
+async def open_port(
+    protocol: Callable[[], asyncio.Protocol], host: str, port: int, backlog: int = 100
+) -> asyncio.Server:
+    """Accept TCP connections. Raises OSError, also if another program takes the port at the same moment."""
+    server = await asyncio.get_running_loop().create_server(protocol, host, port, backlog=backlog)
+    # Two programs can bind a port, but only one can listen. Then uvloop closes the socket and raises nothing.
+    if not all(server.sockets):
+        server.close()
+        raise OSError(errno.EADDRINUSE, f"cannot listen on {host}:{port}: {os.strerror(errno.EADDRINUSE)}")
+    return server
+
+
 class _TcpListener:
     def __init__(self, server: asyncio.Server) -> None:
         self._server = server
@@ -249,8 +263,7 @@ class TcpNetwork:
     async def listen(self, address: str, on_connection: OnConnection) -> Listener:
         """Accept connections at ``host:port``. Raises OSError if the port is in use."""
         host, port = split_address(address)
-        loop = asyncio.get_running_loop()
-        return _TcpListener(await loop.create_server(lambda: _TcpConnection(on_connection), host, port))
+        return _TcpListener(await open_port(lambda: _TcpConnection(on_connection), host, port))
 
     async def dial(self, address: str, timeout_ms: int) -> Connection:
         """Connect to ``host:port``. Raises ConnectionLost if there is no answer in time."""

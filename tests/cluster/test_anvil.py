@@ -224,6 +224,32 @@ def test_a_busy_port_is_refused_before_the_banner(shell, monkeypatch):
     assert "--port 0" in err
 
 
+TAKE_THE_PORT_LATE = """
+import runpy, socket, sys
+from evmesh.network.cli import anvil_steps
+stay = anvil_steps.stay
+def overtaken(*arguments, **options):
+    with socket.create_server(("127.0.0.1", int(sys.argv[-1]))):
+        stay(*arguments, **options)
+anvil_steps.stay = overtaken
+runpy.run_module("evmesh.network", run_name="__main__")
+"""
+
+
+def test_a_lost_race_for_the_port_leaves_no_network(shell, tmp_path):
+    port = pick_free("127.0.0.1", 1)[0]
+    done = subprocess.run(
+        [sys.executable, "-c", TAKE_THE_PORT_LATE, "anvil", "--nodes", "1", "--port", str(port)],
+        capture_output=True,
+        text=True,
+        env={**shell.environment, "XDG_STATE_HOME": str(tmp_path)},
+    )
+    assert done.returncode == 5
+    assert f"port {port} on 127.0.0.1 is in use" in done.stderr
+    assert list(tmp_path.glob("evmesh/*/network.json")) == []
+    assert str(tmp_path) not in done.stderr
+
+
 def test_a_start_waits_for_the_last_one_to_save_its_state(shell, tmp_path):
     """Suites stop one network and start the next on the same port, without waiting."""
     words = ("--port", str(pick_free("127.0.0.1", 1)[0]), "--state", str(tmp_path))

@@ -1,10 +1,15 @@
-"""Which event loop runs, and how much of a socket it reads at once."""
+"""Which event loop runs, how much of a socket it reads at once, and how it refuses a port."""
 
+import asyncio
+import errno
 import os
+import socket
 import subprocess
 import sys
 
 import pytest
+
+from evmesh.node.runtime.transport import TcpNetwork
 
 PROGRAM = """
 import asyncio, socket
@@ -47,3 +52,26 @@ def test_uvloop_runs():
 
 def test_without_it_a_read_takes_at_most_64_kb():
     assert lines_of(EVMESH_PLAIN_PLATFORM="1") == ["asyncio.unix_events", "65536"]
+
+
+@pytest.mark.parametrize("library", ["asyncio", "uvloop"])
+def test_a_port_that_is_taken_between_bind_and_listen_is_in_use(library):
+    loop_class = asyncio.SelectorEventLoop if library == "asyncio" else pytest.importorskip(library).Loop
+    with socket.socket() as other:
+        other.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        other.bind(("127.0.0.1", 0))
+
+        class Overtaken(loop_class):
+            async def create_server(self, *arguments, **options):
+                server = await super().create_server(*arguments, **options, start_serving=False)
+                other.listen()
+                try:
+                    await server.start_serving()
+                except OSError:
+                    server.close()
+                    raise
+                return server
+
+        with asyncio.Runner(loop_factory=Overtaken) as runner, pytest.raises(OSError, match="in use") as refusal:
+            runner.run(TcpNetwork().listen(f"127.0.0.1:{other.getsockname()[1]}", None))
+    assert refusal.value.errno == errno.EADDRINUSE
