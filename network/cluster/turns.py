@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import itertools
+import sys
 import threading
 from collections.abc import Iterator
 from pathlib import Path
@@ -11,6 +12,8 @@ from typing import Final
 
 from evmesh.network.cluster.process import locked
 from evmesh.network.cluster.run_directory import RunDirectory
+from evmesh.network.cluster.start_turn import QUIET_SECONDS
+from evmesh.network.say import say
 
 
 class _Held(threading.local):
@@ -24,6 +27,23 @@ _HELD: Final = _Held()
 
 
 @contextlib.contextmanager
+def _turn(file: Path, other_command: str) -> Iterator[None]:
+    """Hold a lock. If that takes long, say what the other command does: it may be suspended."""
+    with contextlib.ExitStack() as held:
+        try:
+            held.enter_context(locked(file, wait=False))
+        except BlockingIOError:
+            text = f"waiting for another command that {other_command}; if it is suspended, continue or end it"
+            notice = threading.Timer(QUIET_SECONDS, say, (text, sys.stderr))
+            notice.start()
+            try:
+                held.enter_context(locked(file))
+            finally:
+                notice.cancel()
+        yield
+
+
+@contextlib.contextmanager
 def changing_node(run: RunDirectory, name: str) -> Iterator[None]:
     """Lock a node, so that no other command starts or restarts it. A thread that has the lock may take it again.
 
@@ -33,7 +53,7 @@ def changing_node(run: RunDirectory, name: str) -> Iterator[None]:
     if file in _HELD.files:
         yield
         return
-    with locked(file):
+    with _turn(file, f"changes {name}"):
         _HELD.files.add(file)
         try:
             yield
@@ -46,7 +66,7 @@ def sending_from(run: RunDirectory, address: bytes) -> Iterator[None]:
     """Lock an account, so that no other command takes its next nonce."""
     with contextlib.ExitStack() as held:
         with contextlib.suppress(OSError):  # sending must also work if the network's folder is read-only
-            held.enter_context(locked(run.path / f".sender-{address.hex()}.lock"))
+            held.enter_context(_turn(run.path / f".sender-{address.hex()}.lock", f"sends from 0x{address.hex()}"))
         yield
 
 

@@ -1,9 +1,11 @@
 """Commands that run at the same time, as in a parallel build, work as if they had run one after the other."""
 
 import json
+import select
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import closing
 
 import pytest
 
@@ -13,6 +15,9 @@ from evmesh.network.cluster import byzantine, companion, fault_hands, lies, port
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.cluster.supervisor import restart_node
 from evmesh.network.failures import Failure
+from evmesh.network.page.calls import Calls
+from evmesh.network.page.explorer import Explorer
+from evmesh.network.patience import patient
 
 ADD_CONTRACTS = """
 import sys
@@ -95,6 +100,26 @@ def test_equal_deployments_give_different_contracts(cluster, nodes):
 
     with ThreadPoolExecutor(4) as commands:
         assert len(set(commands.map(deploy, nodes))) == 4
+
+
+def test_a_command_says_whom_it_waits_for(cluster):
+    run = RunDirectory(cluster.run_dir)
+    with turns.sending_from(run, cluster.accounts[0].address):
+        send = cluster.shell.start("send", "--from", "0", "--to", "1", "--value", "1wei", "--network", cluster.name)
+        said, _, _ = select.select([send.stderr], [], [], patient(20))
+        assert send.poll() is None
+    errors = send.communicate()[1]
+    assert said
+    assert send.returncode == 0
+    assert errors.startswith(f"waiting for another command that sends from 0x{cluster.accounts[0].address.hex()}")
+
+
+def test_forms_of_the_page_that_are_sent_at_once_are_different_transactions(cluster):
+    run = RunDirectory(cluster.run_dir)
+    form = {"address": "0x" + "22" * 20, "value": "1wei", "from": 3}
+    with closing(Explorer(run)) as explorer, ThreadPoolExecutor(8) as tabs:
+        sent = list(tabs.map(Calls(run, explorer).send, [form] * 16))
+    assert len({one["hash"] for one in sent}) == 16
 
 
 def test_sending_needs_no_writable_folder(tmp_path):
