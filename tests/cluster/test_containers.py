@@ -9,6 +9,7 @@ import os
 import shutil
 import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import yaml
@@ -240,6 +241,14 @@ def test_compose_on_another_chains_state(other_chain, monkeypatch):
         until(lambda: int(ask(8546, "eth_call", balance, "latest"), 16) == 500, 60, "they go on after down and up")
     finally:
         compose("down", "-v")
+
+
+def test_sends_through_different_containers_share_a_nonce_only_across_a_split(monkeypatch):
+    with Network(on="compose") as net, ThreadPoolExecutor(4) as threads:
+        assert len(set(threads.map(lambda index: net.send(node=index % 4), range(16)))) == 16
+        net.split([0, 1])
+        monkeypatch.setattr(net, "_wait", lambda *_: pytest.fail("it waited"))
+        assert net.send(2, node=0) == net.send(2, node=2)
 
 
 def test_faults_in_containers_can_follow_each_other():
