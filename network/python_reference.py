@@ -60,7 +60,8 @@ with Network(nodes=4) as net:
 | an argument of a contract | by its type: `int`, `bool`, `bytes`, `str`, a list, an account or a contract |
 
 If an account sends to one node and then to another, `send` waits up to {gossip:g} s until gossip has brought the first
-transaction there. Across a split it does not wait, so both transactions get the same nonce. `nonce=` never waits.
+transaction there. Across a split it does not wait, so both transactions get the same nonce. Nor does it wait if you
+pass `nonce=`.
 
 ## Starting a network
 
@@ -181,19 +182,19 @@ def _signature(name: str, function: Callable[..., Any]) -> str:
     return name + str(signature.replace(parameters=parameters[1:], return_annotation=inspect.Signature.empty))
 
 
-def _waits(kind: type, name: str, seen: frozenset[str] = frozenset()) -> bool:
+def _waits(kind: type, name: str, seen: frozenset[object] = frozenset()) -> bool:
     """Whether a method lets time pass, directly or through other methods."""
     if name in _LETS_TIME_PASS and kind is not Node:
         return True
     function = getattr(kind, name, None)
-    if name in seen or not inspect.isfunction(function):
+    if function in seen or not inspect.isfunction(function):
         return False
     tree = ast.parse(textwrap.dedent(inspect.getsource(function)))
     called = [
         node.func for node in ast.walk(tree) if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute)
     ]
     return any(
-        _waits(ProcessNet if ast.unparse(method.value) == "self._net" else kind, method.attr, seen | {name})
+        _waits(ProcessNet if ast.unparse(method.value) == "self._net" else kind, method.attr, seen | {function})
         for method in called
         if ast.unparse(method.value) in ("self", "self._net")
     )

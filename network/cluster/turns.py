@@ -27,13 +27,13 @@ _HELD: Final = _Held()
 
 
 @contextlib.contextmanager
-def _turn(file: Path, other_command: str) -> Iterator[None]:
-    """Hold a lock. If that takes long, say what the other command does: it may be suspended."""
+def _turn(file: Path, activity: str) -> Iterator[None]:
+    """Wait for a lock and hold it. If the wait is long, tell the user the ``activity`` of the command that has it."""
     with contextlib.ExitStack() as held:
         try:
             held.enter_context(locked(file, wait=False))
         except BlockingIOError:
-            text = f"waiting for another command that {other_command}; if it is suspended, continue or end it"
+            text = f"waiting for another command that {activity}; if it is suspended, continue or end it"
             notice = threading.Timer(QUIET_SECONDS, say, (text, sys.stderr))
             notice.start()
             try:

@@ -85,7 +85,6 @@ class ComposeNet(Net):
         self._keep = keep
         self._groups: dict[str, list[str]] = {}
         """The container networks that a split has made, with their nodes. The engine lists only those that run."""
-        self._cuts: Sequence[FaultAction] = ()
         names = manifest.node_names()
         self._containers = {
             name: engine.compose(folder / COMPOSE_FILE, "ps", "-q", name).splitlines()[0] for name in names
@@ -109,7 +108,7 @@ class ComposeNet(Net):
         wait_until(condition, seconds, what)
 
     def _faults(self) -> Sequence[FaultAction]:
-        return self._cuts
+        return [FaultAction(0, "partition", tuple(names)) for names in self._groups.values()]
 
     def sleep(self, seconds: float) -> None:
         """Let time pass."""
@@ -145,7 +144,6 @@ class ComposeNet(Net):
     def _cut(self, faults: Sequence[FaultAction]) -> None:
         sides = sides_of([node.name for node in self.nodes], faults)
         self.heal()
-        self._cuts = faults
         for number, side in enumerate(sides[1:], 1):
             group = f"{self.folder.name}_side{number}"
             self._engine("network", "create", "--internal", group)
@@ -161,7 +159,6 @@ class ComposeNet(Net):
                 self._move(name, group, f"{self.folder.name}_peers")
             self._engine("network", "rm", group)
         self._groups.clear()
-        self._cuts = ()
 
     def _move(self, name: str, source: str, target: str) -> None:
         self._engine("network", "disconnect", "-f", source, self._containers[name])

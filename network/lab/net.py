@@ -293,32 +293,31 @@ class Net(ABC):
         wei, content = wei_of(value), data_of(data)
         limit = whole_number("gas", gas) if gas else estimate_gas(client, account, target, wei, content, abi)
         with self._sending_from(account):
-            position = self._next_nonce(account, chosen) if nonce is None else whole_number("nonce", nonce)
+            if nonce is None:
+                self._wait_for_gossip(account, chosen)
+            position = client.nonce(account.address) if nonce is None else whole_number("nonce", nonce)
             signed = build(account, self.chain_id, position, suggest_fees(client), limit, target, wei, content)
             sent = client.send_raw(signed.encode())
             self._last_sent_to[account.address] = chosen
             return sent
 
-    def _next_nonce(self, account: Account, node: Node) -> int:
-        """The account's next nonce on a node, after gossip has brought it what the account sent to another one."""
-        nonce, last = node.client.nonce(account.address), self._last_sent_to.get(account.address, node)
+    def _wait_for_gossip(self, account: Account, node: Node) -> None:
+        """Wait until the node has the transactions that the account sent to another node, if they can reach it."""
+        last = self._last_sent_to.get(account.address, node)
         if last is node:
-            return nonce
+            return
         running = [one.name for one in self.running]
         if last.name not in running or not reaches(last.name, node.name, self._faults(), running):
-            return nonce
+            return
         try:
             wanted = last.client.nonce(account.address)
+            if node.client.nonce(account.address) < wanted:
+                self._wait(lambda: node.client.nonce(account.address) >= wanted, GOSSIP_SECONDS, "gossip")
         except NodeUnreachable:
-            return nonce
-        if nonce >= wanted:
-            return nonce
-        try:
-            self._wait(lambda: node.client.nonce(account.address) >= wanted, GOSSIP_SECONDS, "gossip")
+            pass  # it has just ended
         except TimedOut:
             late = f"{node.name} does not have the last transaction that {account.checksummed} sent to {last.name}"
-            say(f"warning: {late}, so this one reuses a nonce; to choose one, pass nonce=", sys.stderr)
-        return node.client.nonce(account.address)
+            say(f"warning: {late}; the new one gets a nonce that is already used, unless you pass nonce=", sys.stderr)
 
     def _sending_from(self, account: Account) -> AbstractContextManager[object]:
         """Keeps other threads from taking the same nonce."""

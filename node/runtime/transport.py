@@ -236,7 +236,7 @@ async def open_port(
 ) -> asyncio.Server:
     """Accept TCP connections. Raises OSError, also if another program takes the port at the same moment."""
     server = await asyncio.get_running_loop().create_server(protocol, host, port, backlog=backlog)
-    # Two programs can bind a port, but only one can listen. Then uvloop closes the socket and raises nothing.
+    # Two programs can bind a port, but only one can listen. If listen fails, uvloop closes the socket without an error.
     if not all(server.sockets):
         server.close()
         raise OSError(errno.EADDRINUSE, f"cannot listen on {host}:{port}: {os.strerror(errno.EADDRINUSE)}")
