@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from evmesh.network.lab.defaults import DEFAULTS
 from evmesh.network.lab.members import Node
-from evmesh.network.lab.net import GOSSIP_SECONDS, Contract, Net
+from evmesh.network.lab.net import Contract, Net
 from evmesh.network.lab.processes import ProcessNet
 from evmesh.network.start import PLACES, Network
 
@@ -59,9 +59,7 @@ with Network(nodes=4) as net:
 | an amount | wei, or text with a unit: `10**18`, `1e18`, `"1eth"` |
 | an argument of a contract | by its type: `int`, `bool`, `bytes`, `str`, a list, an account or a contract |
 
-If an account sends to one node and then to another, `send` waits up to {gossip:g} s until gossip has brought the first
-transaction there. Across a split it does not wait, so both transactions get the same nonce. Nor does it wait if you
-pass `nonce=`.
+If an account sends to one node and then to another, `send` [waits for gossip](FAULTS.md), unless you pass `nonce=`.
 
 ## Starting a network
 
@@ -142,7 +140,6 @@ def as_markdown() -> str:
         raise LookupError(f"network/python_reference.py: _GROUPS and Net differ in {', '.join(sorted(missing))}")
     head = _HEAD.format(
         wait=Net.wait_seconds,
-        gossip=GOSSIP_SECONDS,
         network=_signature("Network", Network.__init__),
         defaults=", ".join(f"`{key}={value!r}`" for key, value in DEFAULTS.items()),
         options="\n".join(_options()),

@@ -24,10 +24,11 @@ from evmesh.network.cluster import companion, run_directory
 from evmesh.network.cluster.fault_board import read_board
 from evmesh.network.cluster.fault_hands import spoiled_by
 from evmesh.network.cluster.fault_words import node_list
+from evmesh.network.cluster.nonces import sending_through
 from evmesh.network.cluster.observer import compare, paused_nodes, running_clients
 from evmesh.network.cluster.plan_player import Step, play
 from evmesh.network.cluster.run_directory import RunDirectory
-from evmesh.network.cluster.turns import load_number, sending_from
+from evmesh.network.cluster.turns import load_number
 from evmesh.network.failures import BadInput, Disagreement, Failure, TimedOut
 from evmesh.network.faults.kinds import Group
 from evmesh.network.faults.link_faults import cut_links
@@ -102,7 +103,8 @@ def load(
     best_first = _fewest_faults_first(run, clients)
     number = click.get_current_context().with_resource(load_number(run))
     sender_seed = _sender_seed(network.mnemonic, seed, number)
-    stage = Stage(best_first, funded_accounts(network), network.chain_id, sender_seed, partial(sending_from, run))
+    sending_from = partial(sending_through, run, best_first[0])
+    stage = Stage(best_first, funded_accounts(network), network.chain_id, sender_seed, sending_from)
     accounts = stage.senders(senders)
     draws = [(kind, stage.draw(kind, accounts)) for kind in chosen]
     behind = ",".join(stage.wait_for_other_nodes())

@@ -120,7 +120,7 @@ def restart(
         _check_sync_option(run, node, sync)
     if lose_disk and tear_log:
         raise BadInput("--lose-disk and --tear-log exclude each other", "a lost disk has no log")
-    with changing_node(run, node):
+    with changing_node(run, node, timeout):
         if lose_disk:
             fault_hands.lose_disk(run, node)
         elif tear_log:

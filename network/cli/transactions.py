@@ -17,8 +17,8 @@ from evmesh.network.cli.output import Output, seconds
 from evmesh.network.cli.resolve import account_of, client_of, target_of
 from evmesh.network.client import RpcError, call_request
 from evmesh.network.cluster import run_directory
+from evmesh.network.cluster.nonces import sending_through
 from evmesh.network.cluster.observer import running_clients
-from evmesh.network.cluster.turns import sending_from
 from evmesh.network.failures import BadInput, Failure, Interrupted
 from evmesh.network.wallet import (
     Inclusion,
@@ -100,20 +100,19 @@ class Desk:
         Raises Failure if it is rejected, reverts or is not included in time. Ctrl-C raises Interrupted, with the hash.
         """
         client = self.client
-        fees = suggest_fees(client)
-        gas = order.gas or self._estimated_gas(order)
         stands = transaction_hash = ""
         try:
-            # Keep the lock while the transaction spreads, because the next command may ask another node for the nonce.
-            with sending_from(self.run, self.account.address):
+            with sending_through(self.run, client, self.account.address, order.nonce is None, self._timeout):
+                fees = suggest_fees(client)
+                gas = order.gas or self._estimated_gas(order)
                 nonce = client.nonce(self.account.address) if order.nonce is None else order.nonce
                 signed = build(self.account, self.network.chain_id, nonce, fees, gas, order.to, order.value, order.data)
                 transaction_hash, stands = to_data(signed.hash), "perhaps sent"
                 began = time.monotonic()
                 client.send_raw(signed.encode())
                 stands = "sent, still pending"
-                add(transaction_hash)
-                known = nodes_that_know(running_clients(self.run, 5.0), transaction_hash, _PENDING_SECONDS)
+            add(transaction_hash)
+            known = nodes_that_know(running_clients(self.run, 5.0), transaction_hash, _PENDING_SECONDS)
             if known:
                 add(f"pending on {','.join(known)} ({seconds(max(known.values()))})")
             if self._wait == "none":

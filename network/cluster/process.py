@@ -160,14 +160,18 @@ def tail(path: Path, lines: int) -> list[str]:
     return b"".join(reversed(chunks)).decode("utf-8", "replace").splitlines()[-lines:]
 
 
+def open_lock(path: Path) -> int:
+    """Open a lock file. Unlike the lock of caches it creates no folder, so it cannot bring back a deleted network."""
+    return os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+
+
 @contextlib.contextmanager
 def locked(path: Path, wait: bool = True) -> Iterator[None]:
     """Wait until no other process holds the lock of this file, and hold it during the block.
 
-    Unlike the lock of caches it creates no folder, so that it cannot bring back a deleted network. Without
-    ``wait`` it raises BlockingIOError if the lock is held.
+    Without ``wait`` it raises BlockingIOError if the lock is held.
     """
-    descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+    descriptor = open_lock(path)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | (0 if wait else fcntl.LOCK_NB))
         yield

@@ -15,6 +15,7 @@ one.
     stopped                 exists if a user has stopped the whole network
     violation.json          the broken rule, if there is one
     .*.lock n0/lock         empty files whose locks make commands take turns
+    .sender-*.node          the node that got the last transaction of an account
     n0/node.toml            the configuration of a node
     n0/node.key             its p2p key (mode 0600)
     n0/validator.key        its validator key (mode 0600), if it has one

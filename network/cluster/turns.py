@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import contextlib
+import fcntl
 import itertools
+import os
 import sys
 import threading
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from evmesh.network.cluster.process import locked
+from evmesh.network.cluster.process import locked, open_lock
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.cluster.start_turn import QUIET_SECONDS
+from evmesh.network.failures import TimedOut
+from evmesh.network.patience import patient
 from evmesh.network.say import say
 
 
@@ -27,33 +31,55 @@ _HELD: Final = _Held()
 
 
 @contextlib.contextmanager
-def _turn(file: Path, activity: str) -> Iterator[None]:
-    """Wait for a lock and hold it. If the wait is long, tell the user the ``activity`` of the command that has it."""
-    with contextlib.ExitStack() as held:
+def _turn(file: Path, activity: str, seconds: float | None) -> Iterator[None]:
+    """Wait for a lock and hold it. If the wait is long, tell the user the ``activity`` of the command that has it.
+
+    Raises TimedOut after ``seconds``. A short wait is always allowed, because it is normal in a parallel build.
+    """
+    descriptor = open_lock(file)
+    try:
         try:
-            held.enter_context(locked(file, wait=False))
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            text = f"waiting for another command that {activity}; if it is suspended, continue or end it"
-            notice = threading.Timer(QUIET_SECONDS, say, (text, sys.stderr))
-            notice.start()
-            try:
-                held.enter_context(locked(file))
-            finally:
-                notice.cancel()
+            _wait_for_lock(descriptor, f"another command that {activity}", seconds)
         yield
+    finally:
+        os.close(descriptor)
+
+
+def _wait_for_lock(descriptor: int, holder: str, seconds: float | None) -> None:
+    """Raises TimedOut. A thread does the waiting, because flock has no time limit, and polling lets others overtake."""
+    advice = "if it is suspended, continue or end it"
+    waiter = threading.Thread(target=_lock_copy, args=(os.dup(descriptor),), daemon=True)
+    waiter.start()
+    waiter.join(QUIET_SECONDS)
+    if not waiter.is_alive():
+        return
+    say(f"waiting for {holder}; {advice}", sys.stderr)
+    waiter.join(None if seconds is None else min(max(0.0, patient(seconds) - QUIET_SECONDS), threading.TIMEOUT_MAX))
+    if waiter.is_alive():
+        raise TimedOut(f"{holder} has not finished in time, so this one did nothing", advice)
+
+
+def _lock_copy(descriptor: int) -> None:
+    """The copy of a descriptor shares its lock. So the lock stays with the original, or ends if that is closed."""
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX)
+    finally:
+        os.close(descriptor)
 
 
 @contextlib.contextmanager
-def changing_node(run: RunDirectory, name: str) -> Iterator[None]:
+def changing_node(run: RunDirectory, name: str, seconds: float | None = None) -> Iterator[None]:
     """Lock a node, so that no other command starts or restarts it. A thread that has the lock may take it again.
 
-    Raises BadInput if the node does not exist.
+    Raises BadInput if the node does not exist, or TimedOut if another command keeps it for ``seconds``.
     """
     file = run.node_dir(run.node(name).name) / "lock"
     if file in _HELD.files:
         yield
         return
-    with _turn(file, f"changes {name}"):
+    with _turn(file, f"changes {name}", seconds):
         _HELD.files.add(file)
         try:
             yield
@@ -62,11 +88,12 @@ def changing_node(run: RunDirectory, name: str) -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def sending_from(run: RunDirectory, address: bytes) -> Iterator[None]:
-    """Lock an account, so that no other command takes its next nonce."""
+def sending_from(run: RunDirectory, address: bytes, seconds: float | None = None) -> Iterator[None]:
+    """Lock an account, so that no other command takes its next nonce. Raises TimedOut after ``seconds``."""
+    file = run.path / f".sender-{address.hex()}.lock"
     with contextlib.ExitStack() as held:
         with contextlib.suppress(OSError):  # sending must also work if the network's folder is read-only
-            held.enter_context(_turn(run.path / f".sender-{address.hex()}.lock", f"sends from 0x{address.hex()}"))
+            held.enter_context(_turn(file, f"sends from 0x{address.hex()}", seconds))
         yield
 
 

@@ -5,23 +5,23 @@ The subclasses cause faults and let time pass. Everything else is here and uses 
 
 from __future__ import annotations
 
-import sys
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import AbstractContextManager, suppress
+from contextlib import contextmanager, suppress
 from typing import Any, Final, Self
 
 from evmesh.network.accounts import Account, checksum_address
-from evmesh.network.client import Ask, NodeUnreachable, RpcError, ask_all
+from evmesh.network.client import Ask, NodeClient, RpcError, ask_all
 from evmesh.network.cluster.diagnosis import why
 from evmesh.network.cluster.fault_words import action
+from evmesh.network.cluster.nonces import wait_for_gossip
 from evmesh.network.cluster.observer import Comparison, compare
 from evmesh.network.cluster.pending import why_waits
 from evmesh.network.cluster.reports import Reports
 from evmesh.network.failures import BadInput, Failure, TimedOut
 from evmesh.network.faults.kinds import KINDS, Value, lie_named
-from evmesh.network.faults.link_faults import partitions, reaches
+from evmesh.network.faults.link_faults import partitions
 from evmesh.network.faults.vocabulary import FaultAction
 from evmesh.network.lab.arguments import (
     Amount,
@@ -38,7 +38,6 @@ from evmesh.network.lab.arguments import (
 from evmesh.network.lab.members import Node
 from evmesh.network.load.contracts import Artifact, find_function, functions_of
 from evmesh.network.page.decoding import Contracts
-from evmesh.network.say import say
 from evmesh.network.wallet import build, estimate_gas, reverted, suggest_fees
 from evmesh.node.primitives.scalars import Address
 
@@ -49,8 +48,6 @@ OneOrMore = Iterable[Which] | Which
 
 CLOSED: Final = "the network is closed"
 CLOSED_HINT: Final = "use it inside its with block, or before close()"
-GOSSIP_SECONDS: Final = 5.0
-"""How long ``send`` waits until a node has the earlier transactions of an account."""
 
 
 class Net(ABC):
@@ -73,7 +70,7 @@ class Net(ABC):
         self.contracts = Contracts.of_the_package()
         """The known contracts: those from ``deploy``, and those that all networks have."""
         self._sending = threading.Lock()
-        self._last_sent_to: dict[bytes, Node] = {}
+        self._last_sent_to: dict[bytes, str] = {}
         """For each account, the node that got its last transaction."""
 
     def __enter__(self) -> Self:
@@ -287,41 +284,24 @@ class Net(ABC):
 
         Raises Failure with the reason of a revert, or RpcError if the node rejects it.
         """
-        account, chosen = self.account(sender), self._node(node)
-        client = chosen.client
+        account, client = self.account(sender), self._node(node).client
         target = None if to is None else address_of(to, self.accounts)
         wei, content = wei_of(value), data_of(data)
-        limit = whole_number("gas", gas) if gas else estimate_gas(client, account, target, wei, content, abi)
-        with self._sending_from(account):
-            if nonce is None:
-                self._wait_for_gossip(account, chosen)
+        with self._sending_through(client, account.address, needs_nonce=nonce is None):
+            limit = whole_number("gas", gas) if gas else estimate_gas(client, account, target, wei, content, abi)
             position = client.nonce(account.address) if nonce is None else whole_number("nonce", nonce)
             signed = build(account, self.chain_id, position, suggest_fees(client), limit, target, wei, content)
-            sent = client.send_raw(signed.encode())
-            self._last_sent_to[account.address] = chosen
-            return sent
+            return client.send_raw(signed.encode())
 
-    def _wait_for_gossip(self, account: Account, node: Node) -> None:
-        """Wait until the node has the transactions that the account sent to another node, if they can reach it."""
-        last = self._last_sent_to.get(account.address, node)
-        if last is node:
-            return
-        running = [one.name for one in self.running]
-        if last.name not in running or not reaches(last.name, node.name, self._faults(), running):
-            return
-        try:
-            wanted = last.client.nonce(account.address)
-            if node.client.nonce(account.address) < wanted:
-                self._wait(lambda: node.client.nonce(account.address) >= wanted, GOSSIP_SECONDS, "gossip")
-        except NodeUnreachable:
-            pass  # it has just ended
-        except TimedOut:
-            late = f"{node.name} does not have the last transaction that {account.checksummed} sent to {last.name}"
-            say(f"warning: {late}; the new one gets a nonce that is already used, unless you pass nonce=", sys.stderr)
-
-    def _sending_from(self, account: Account) -> AbstractContextManager[object]:
-        """Keeps other threads from taking the same nonce."""
-        return self._sending
+    @contextmanager
+    def _sending_through(self, node: NodeClient, address: bytes, needs_nonce: bool) -> Iterator[None]:
+        """As ``nonces.sending_through``, for a network that only this object sends to."""
+        with self._sending:
+            last = self._last_sent_to.get(address, node.name)
+            if needs_nonce and last != node.name:
+                wait_for_gossip(address, last, node, [one.client for one in self.running], self._faults(), self._wait)
+            yield
+            self._last_sent_to[address] = node.name
 
     def deploy(self, artifact: AnyArtifact, *arguments: Any, sender: Who = 0, node: Which | None = None) -> Contract:
         """Deploy a bundled contract by name, an artifact file, or its JSON. Waits until it is in a block."""

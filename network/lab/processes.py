@@ -7,24 +7,22 @@ NAME`` and all other commands work with it.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import AbstractContextManager
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
 
-from evmesh.network.accounts import Account
 from evmesh.network.call_stack import CallStacks
 from evmesh.network.client import NodeClient
 from evmesh.network.cluster import companion, fault_hands
 from evmesh.network.cluster.console_lines import ConsoleLines, readable
-from evmesh.network.cluster.fault_board import read_board
+from evmesh.network.cluster.nonces import sending_through
 from evmesh.network.cluster.observer import states_of
 from evmesh.network.cluster.process import tail
 from evmesh.network.cluster.readiness import wait_until
 from evmesh.network.cluster.reports import Reports, take_reports
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.cluster.supervisor import Supervisor
-from evmesh.network.cluster.turns import sending_from
 from evmesh.network.cluster.warm_server import WarmServer
 from evmesh.network.failures import Busy
 from evmesh.network.faults.vocabulary import FaultAction
@@ -70,11 +68,10 @@ class ProcessNet(Net):
     def _reports(self) -> Reports | None:
         return take_reports(self.run, times=True)
 
-    def _faults(self) -> Sequence[FaultAction]:
-        return [fault.action for fault in read_board(self.run.path).faults]
-
-    def _sending_from(self, account: Account) -> AbstractContextManager[object]:
-        return sending_from(self.run, account.address)
+    @contextmanager
+    def _sending_through(self, node: NodeClient, address: bytes, needs_nonce: bool) -> Iterator[None]:
+        with sending_through(self.run, node, address, needs_nonce):
+            yield
 
     def sleep(self, seconds: float) -> None:
         """Let time pass."""

@@ -13,8 +13,8 @@ from typing import Any, Final
 from evmesh.network.accounts import Account, parse_address
 from evmesh.network.amounts import is_bare, parse_amount
 from evmesh.network.client import NodeClient, NodeUnreachable, RpcError, ask_all, call_request
+from evmesh.network.cluster.nonces import sending_through
 from evmesh.network.cluster.run_directory import RunDirectory
-from evmesh.network.cluster.turns import sending_from
 from evmesh.network.failures import BadInput, Failure
 from evmesh.network.load.contracts import functions_of
 from evmesh.network.page.account_view import senders
@@ -87,7 +87,7 @@ class Calls:
             if contract is None:
                 raise BadInput(f"no known functions of {to_data(address)}", "add its artifact first")
             _, data = _call_data(contract, wanted)
-        with sending_from(self._run, account.address):
+        with sending_through(self._run, client, account.address):
             try:
                 gas = estimate_gas(client, account, address, value, data, contracts.errors(contract))
                 nonce = client.nonce(account.address)

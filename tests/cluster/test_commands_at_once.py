@@ -14,7 +14,7 @@ from evmesh.network.client import guarded
 from evmesh.network.cluster import byzantine, companion, fault_hands, lies, ports, process, start_turn, turns
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.cluster.supervisor import restart_node
-from evmesh.network.failures import Failure
+from evmesh.network.failures import EXIT_TIMEOUT, Failure, TimedOut
 from evmesh.network.page.calls import Calls
 from evmesh.network.page.explorer import Explorer
 from evmesh.network.patience import patient
@@ -27,12 +27,6 @@ run = RunDirectory(Path(sys.argv[1]))
 for index in range(100):
     run.add_artifacts(Path(f"{sys.argv[2]}{index}.json"))
     run.add_contract(f"{sys.argv[2]}{index}", "0x" + "11" * 20, [])
-"""
-WAIT_FOR_GOSSIP = """
-import runpy
-from evmesh.network.cli import transactions
-transactions._PENDING_SECONDS = 60  # on a busy machine gossip can take longer than a command waits
-runpy.run_module("evmesh.network", run_name="__main__")
 """
 
 
@@ -93,13 +87,49 @@ def test_no_deployed_contract_is_forgotten(tmp_path):
 
 @pytest.mark.parametrize("nodes", [["n0"] * 4, ["n0", "n1", "n2", "n3"]], ids=["one node", "four nodes"])
 def test_equal_deployments_give_different_contracts(cluster, nodes):
-    def deploy(node):
-        command = [sys.executable, "-c", WAIT_FOR_GOSSIP, "deploy", "Counter", "--node", node, "--json"]
-        document = subprocess.check_output([*command, "--network", cluster.name], env=cluster.shell.environment)
-        return json.loads(document)["address"]
+    deployed = at_once(cluster, *[("deploy", "Counter", "--node", node) for node in nodes])
+    assert len({one["address"] for one in deployed}) == 4
 
-    with ThreadPoolExecutor(4) as commands:
-        assert len(set(commands.map(deploy, nodes))) == 4
+
+def test_commands_the_page_and_programs_wait_for_each_others_gossip(shell, monkeypatch):
+    def command(node):
+        return shell.json("send", "--to", "1", "--node", node, "--wait", "none", "--network", net.run.name)["hash"]
+
+    monkeypatch.setenv("XDG_STATE_HOME", str(shell.state))
+    with evmesh.start() as net, closing(Explorer(net.run)) as explorer:
+        net.fault("delay", delay_ms=1200)
+        form = {"address": net.accounts[1].checksummed}
+        hashes = [command("n1"), Calls(net.run, explorer).send(form)["hash"], command("n2"), net.send(node=3)]
+        assert net[3].client.nonce(net.accounts[0].address) == 4
+        net.heal()
+        assert len({net.wait_included(sent)["transactionHash"] for sent in hashes}) == 4
+
+
+def test_the_setup_of_a_load_waits_for_gossip(own_cluster):
+    own_cluster.json("link", "n3", "all", "--delay", "2s")
+    sent = own_cluster.json("send", "--to", "1", "--node", "n3", "--wait", "none")["hash"]
+    own_cluster.json("load", "--rate", "2", "--for", "1s", "--senders", "1", "--nodes", "n0")
+    assert own_cluster.clients[0].receipt(sent) is not None
+
+
+@pytest.mark.parametrize("words", [("send", "--to", "1"), ("restart", "n3")], ids=["send", "restart"])
+def test_the_timeout_also_ends_the_wait_for_a_turn(cluster, words):
+    run, sender = RunDirectory(cluster.run_dir), cluster.accounts[0].address
+    before = cluster.clients[0].nonce(sender), run.running()
+    with turns.sending_from(run, sender), turns.changing_node(run, "n3"):
+        code, _, errors = cluster.run(*words, "--timeout", "0")
+    assert code == EXIT_TIMEOUT
+    assert "has not finished in time" in errors
+    assert (cluster.clients[0].nonce(sender), run.running()) == before
+
+
+def test_a_wait_that_was_given_up_does_not_keep_the_lock(tmp_path, monkeypatch):
+    monkeypatch.setattr(turns, "QUIET_SECONDS", 0.01)
+    run, account = RunDirectory(tmp_path), bytes(20)
+    with turns.sending_from(run, account), pytest.raises(TimedOut), turns.sending_from(run, account, 0):
+        pytest.fail("two had the lock")
+    with turns.sending_from(run, account, 10), pytest.raises(TimedOut), turns.sending_from(run, account, 0):
+        pytest.fail("two had the lock")
 
 
 def test_a_command_says_whom_it_waits_for(cluster):

@@ -3,9 +3,12 @@
 import pytest
 
 from evmesh import Network
+from evmesh.network.abi import selector
 from evmesh.network.cluster.fault_hands import steering_of
 from evmesh.network.failures import Failure
 from evmesh.network.lab.processes import ProcessNet
+from evmesh.network.load.contracts import bundled
+from evmesh.node.evm.addresses import create_address
 from tests.platforms import needs_linux
 
 HOUR_MS = 3_600_000
@@ -132,12 +135,20 @@ def test_a_send_waits_for_gossip_over_a_bridge(net):
     assert net.send(node=0) != net.send(node=2)
 
 
-def test_a_send_does_not_wait_for_gossip_that_cannot_come(net, monkeypatch):
+def test_a_send_estimates_gas_after_the_earlier_transactions(net):
+    net.fault("delay", delay_ms=300)
+    net.send(0, None, data=bundled("Counter").creation_data([]), node=0)
+    counter = create_address(net.accounts[0].address, 0)
+    sent = net.send(0, counter, data=selector("increment()"), node=1)
+    assert net.wait_included(sent)["status"] == "0x1"
+
+
+def test_a_send_does_not_wait_for_gossip_that_cannot_come(net, capsys):
     net.split([0, 1])
-    monkeypatch.setattr(net, "_wait", lambda *_: pytest.fail("it waited"))
     assert net.send(node=0) == net.send(node=2)  # the same nonce on both sides
     net.kill(2)
     net.send(node=3)
+    assert "warning" not in capsys.readouterr().err  # a wait would have ended with one
 
 
 def test_a_send_says_that_gossip_is_too_slow(capsys):
