@@ -18,7 +18,7 @@ from evmesh.network.lab.net import Contract, Net
 from evmesh.network.lab.processes import ProcessNet
 from evmesh.network.start import PLACES, Network
 
-_LETS_TIME_PASS: Final = frozenset({"wait_until", "_wait", "_wait_or_say", "sleep"})
+_LETS_TIME_PASS: Final = frozenset({"wait_until", "_wait", "_wait_or_say", "_sending_through", "sleep"})
 _GROUPS: Final[Mapping[str, tuple[str, ...]]] = {
     "Transactions and contracts": ("send", "deploy", "account"),
     "Waiting": ("wait_included", "wait_finalized", "wait_blocks", "wait_height", "wait_until", "sleep"),

@@ -27,9 +27,10 @@ GOSSIP_SECONDS: Final = 5.0
 def sending_through(
     run: RunDirectory, node: NodeClient, address: bytes, needs_nonce: bool = True, seconds: float | None = None
 ) -> Iterator[None]:
-    """Lock an account and wait for gossip, so that the block can ask the node for the next nonce and send to it.
+    """Lock an account while the caller sends a transaction to the node, and note that node afterwards.
 
-    Raises TimedOut if another command keeps the account for ``seconds``.
+    With ``needs_nonce`` it first waits until the node has the account's earlier transactions. Raises TimedOut if
+    another command keeps the account locked for ``seconds``.
     """
     record = run.path / f".sender-{address.hex()}.node"
     with sending_from(run, address, seconds):

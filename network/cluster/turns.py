@@ -34,7 +34,7 @@ _HELD: Final = _Held()
 def _turn(file: Path, activity: str, seconds: float | None) -> Iterator[None]:
     """Wait for a lock and hold it. If the wait is long, tell the user the ``activity`` of the command that has it.
 
-    Raises TimedOut after ``seconds``. A short wait is always allowed, because it is normal in a parallel build.
+    Raises TimedOut after ``seconds``, but not before QUIET_SECONDS: short waits are normal in a parallel build.
     """
     descriptor = open_lock(file)
     try:
@@ -48,7 +48,10 @@ def _turn(file: Path, activity: str, seconds: float | None) -> Iterator[None]:
 
 
 def _wait_for_lock(descriptor: int, holder: str, seconds: float | None) -> None:
-    """Raises TimedOut. A thread does the waiting, because flock has no time limit, and polling lets others overtake."""
+    """Wait until ``holder`` releases the lock. Raises TimedOut.
+
+    flock has no time limit, so a thread calls it. Polling would be simpler, but it can starve a waiting command.
+    """
     advice = "if it is suspended, continue or end it"
     waiter = threading.Thread(target=_lock_copy, args=(os.dup(descriptor),), daemon=True)
     waiter.start()
@@ -62,7 +65,7 @@ def _wait_for_lock(descriptor: int, holder: str, seconds: float | None) -> None:
 
 
 def _lock_copy(descriptor: int) -> None:
-    """The copy of a descriptor shares its lock. So the lock stays with the original, or ends if that is closed."""
+    """Take the lock through a copy of a descriptor, and close the copy. The original keeps the lock while open."""
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX)
     finally:
