@@ -4,6 +4,7 @@ import json
 import select
 import subprocess
 import sys
+import threading
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import closing
 
@@ -126,10 +127,14 @@ def test_the_timeout_also_ends_the_wait_for_a_turn(cluster, words):
 def test_a_wait_that_was_given_up_does_not_keep_the_lock(tmp_path, monkeypatch):
     monkeypatch.setattr(turns, "QUIET_SECONDS", 0.01)
     run, account = RunDirectory(tmp_path), bytes(20)
-    with turns.sending_from(run, account), pytest.raises(TimedOut), turns.sending_from(run, account, 0):
-        pytest.fail("two had the lock")
-    with turns.sending_from(run, account, 10), pytest.raises(TimedOut), turns.sending_from(run, account, 0):
-        pytest.fail("two had the lock")
+    threads = set(threading.enumerate())
+    with turns.sending_from(run, account):
+        with pytest.raises(TimedOut), turns.sending_from(run, account, 0):
+            pytest.fail("two had the lock")
+        (waiter,) = set(threading.enumerate()) - threads
+    waiter.join()  # it has had the lock now
+    with turns.sending_from(run, account, 0):  # raises TimedOut if the waiter has kept it
+        pass
 
 
 def test_a_command_says_whom_it_waits_for(cluster):
