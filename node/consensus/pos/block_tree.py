@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
 
@@ -42,6 +43,7 @@ class BlockTree:
         self.store = ForkChoice(anchor, rules.slots_per_epoch, self._weights_of, slot)
         self._abandoned_root, self._abandoned_blocks = b"", 0
         """The longest branch that the head has left: its first block, and its length."""
+        self._proposed: Counter[tuple[Address, int]] = Counter()
 
     def __contains__(self, root: object) -> bool:
         return root in self.blocks
@@ -66,6 +68,10 @@ class BlockTree:
             block = self.blocks[root]
             yield block
             root = block.header.parent_hash
+
+    def count_proposed(self, proposer: Address, slot: int) -> int:
+        """How many blocks of this proposer and slot the tree has."""
+        return self._proposed[proposer, slot]
 
     def has_room_after(self, parent: bytes, side_blocks_max: int) -> bool:
         """Whether the tree has room for a child of ``parent``. It always has room for a child of the head.
@@ -124,6 +130,8 @@ class BlockTree:
         root = header.hash
         unrealized = self.transition.unrealized(state, root)
         self.store.add_block(BlockNode(root, header.parent_hash, signed.at_slot, state.finality, unrealized, timely))
+        if root not in self.blocks:
+            self._proposed[signed.validator, signed.at_slot] += 1
         self.blocks[root] = TreeBlock(header, state, replace(signed, block=signed.block.without_transactions()))
         for slashing in signed.body.slashings:
             if isinstance(slashing.first, Attestation):
@@ -165,6 +173,9 @@ class BlockTree:
         dropped = self.store.prune()
         for root in dropped:
             self.blocks.pop(root, None)
+        if dropped:
+            kept = (block.signed for block in self.blocks.values() if block.signed is not None)
+            self._proposed = Counter((signed.validator, signed.at_slot) for signed in kept)
         if self._abandoned_root not in self.blocks:
             self._abandoned_blocks = 0
         return dropped

@@ -58,9 +58,9 @@ def why_unwanted(
         return "block known to be invalid"
     if header.proposer in pool.evidence and not waiting.wants(root):
         # two blocks of a slot are evidence; a third is executed only if another block builds on it
-        held = [block.signed for block in executing.values()]
-        held += (block.signed for block in tree.blocks.values() if block.signed is not None)
-        same_slot = sum((block.at_slot, block.validator) == (header.at_slot, header.proposer) for block in held)
+        turn = (header.proposer, header.at_slot)
+        same_slot = sum((held.signed.validator, held.signed.at_slot) == turn for held in executing.values())
+        same_slot += tree.count_proposed(*turn)
         return "its proposer has two blocks in this slot" if same_slot > 1 else ""
     return ""
 

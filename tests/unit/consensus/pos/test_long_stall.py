@@ -2,7 +2,10 @@
 
 import sys
 from collections.abc import Callable
+from dataclasses import replace
 
+from evmesh.node.consensus.pos.messages import Slashing
+from evmesh.node.primitives.scalars import Hash32
 from tests.unit.consensus.pos.net import Net, shared_keys
 from tests.unit.consensus.pos.scenes import rules
 from tests.unit.consensus.pos.test_fork_choice import Tree, root
@@ -77,3 +80,17 @@ def test_a_summary_costs_as_much_after_a_long_stall_as_after_a_short_one() -> No
     whole = engine.inspect()
     assert len(whole.pop("tree")) == len(engine.tree.blocks) > 300
     assert engine.summary() == whole
+
+
+def test_the_triage_of_a_convicted_proposers_claim_costs_as_much_after_a_long_stall() -> None:
+    """Triage comes before the signature, so any peer can cause this work."""
+    net = _stalled()
+    engine = net.nodes[0].engine
+    header = engine.tree.head().signed.header
+    twin = replace(header, block_hash=Hash32(b"\1" * 32))
+    assert engine.pool.add_evidence(Slashing(header, twin))
+    early = _lines_run(lambda: engine.triage(twin))
+    net.run(600)
+    assert len(engine.tree.blocks) > 200
+    assert engine.triage(twin).wanted
+    assert _lines_run(lambda: engine.triage(twin)) < 2 * early

@@ -320,6 +320,16 @@ def test_a_third_block_of_a_slot_is_wanted_only_as_a_parent() -> None:
     assert engine.triage(third).wanted
 
 
+def test_the_tree_counts_only_the_proposals_that_it_keeps() -> None:
+    net = Net(rules(12, 2), shared_keys(rules(12, 2), 4)).start()
+    net.run(20.5)
+    tree = net.nodes[0].engine.tree
+    proposals = [message for node in net.nodes for message in node.log if isinstance(message, SignedBlock)]
+    counts = [tree.count_proposed(one.validator, one.at_slot) for one in proposals]
+    assert counts == [int(one.block.hash in tree) for one in proposals]
+    assert set(counts) == {0, 1}
+
+
 def test_a_chain_may_begin_long_after_its_genesis() -> None:
     net = Net(rules(12, 2), shared_keys(rules(12, 2), 4))
     net.now = 1_000_300
