@@ -142,7 +142,7 @@ def _origin(text: str) -> str:
 def _host(text: str) -> str:
     """Check a host name, without scheme and port."""
     if text != "*" and not re.fullmatch(r"[A-Za-z0-9_.-]+", text):
-        raise BadInput(f"{text!r} is no host name", "write it without scheme and port: node.example")
+        raise BadInput(f"{text!r} is no host name", "write node.example, without scheme and port, or * for all names")
     return text
 
 

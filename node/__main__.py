@@ -82,6 +82,9 @@ def main(arguments: list[str] | None = None) -> int:
     what.add_argument("--datadir", type=Path, help="serve the chain that evmesh import put there, without peers")
     parser.add_argument("--http-host", default="127.0.0.1", help="with --datadir (default: %(default)s)")
     parser.add_argument("--http-port", type=int, default=8545, help="with --datadir (default: %(default)s; 0: any)")
+    parser.add_argument(
+        "--vhosts", action="append", default=[], metavar="NAME", help="with --datadir: a public host name; * for all"
+    )
     parser.add_argument("--genesis", type=Path, help="with --datadir: begin the chain with this file if there is none")
     parser.add_argument(
         "--authrpc-port", type=int, help="with --datadir: serve the Engine API there, for a consensus client (0: any)"
@@ -109,7 +112,8 @@ def main(arguments: list[str] | None = None) -> int:
         engine = None
     else:
         engine = (options.authrpc_host, options.authrpc_port, options.jwt_secret or options.datadir / JWT_FILE)
-    http = ServerConfig(host=options.http_host, port=options.http_port)
+    names = tuple(name.strip() for text in options.vhosts for name in text.split(","))
+    http = ServerConfig(host=options.http_host, port=options.http_port, allowed_hosts=names)
     return run_datadir(options.datadir, http, options.log_level, options.genesis, engine)
 
 

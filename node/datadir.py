@@ -159,7 +159,7 @@ class ChainServer:
         if engine is not None:
             from evmesh.node.rpc.engine_port import EnginePort  # not at the top: nodes of a network never need it
 
-            self.engine = EnginePort(self.rpc.api, engine.host, engine.port, engine.secret)
+            self.engine = EnginePort(self.rpc.api, engine.host, engine.port, engine.secret, config.allowed_hosts)
 
     def _on_news(self, news: News) -> None:
         follow(self.pool, self._directory.chain, news)

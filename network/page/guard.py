@@ -45,7 +45,10 @@ class Guard:
     def refusal(self, headers: Mapping[str, str], page: bool) -> str:
         """Why the request is rejected; empty if it is allowed. ``page``: whether it opens the page itself."""
         if headers.get("Host", "").lower() not in self._hosts:
-            return "the Host header does not name this page's own address"
+            return (
+                f"the Host header does not name this page's own address; open http://{self._hosts[0]}"
+                " (a tunnel must use the same port at both ends)"
+            )
         if not page and headers.get("Sec-Fetch-Site", "none") not in ("same-origin", "none"):
             return "requests from other websites are not allowed"
         return ""

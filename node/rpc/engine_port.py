@@ -25,7 +25,7 @@ CONNECTIONS_MAX: Final = 64
 class EnginePort(RpcServer):
     """Serves a consensus client. ``start`` opens the port."""
 
-    def __init__(self, api: Api, host: str, port: int, secret: bytes) -> None:
+    def __init__(self, api: Api, host: str, port: int, secret: bytes, allowed_hosts: tuple[str, ...] = ()) -> None:
         backend = api.backend
         clock = backend.runtime.clock
         self.desk = EngineDesk(backend)
@@ -33,7 +33,7 @@ class EnginePort(RpcServer):
         dispatcher = Dispatcher(api, methods, clock=clock, log=backend.log, prepare=api.pending.prepare)
         super().__init__(
             api,
-            ServerConfig(host, port),
+            ServerConfig(host, port, allowed_hosts=allowed_hosts),
             replace(backend.limits, request_bytes_max=REQUEST_BYTES_MAX, connections_max=CONNECTIONS_MAX),
             dispatcher,
             dispatcher,

@@ -30,9 +30,11 @@ _SILENT: Final = logging.Logger("aiohttp", logging.CRITICAL + 1)
 """aiohttp would log a traceback for every malformed request, so that anybody could fill the node's log."""
 
 WEBSOCKET_PATHS: Final = ("/", "/ws")
-REBOUND: Final = (
-    "this looks like DNS rebinding; allow the host name with --vhosts (evmesh anvil: the origin with --allow-origin)\n"
-)
+_ALLOW_HOST: Final = "allow the host name with --vhosts (for an existing network: allowed_hosts in node.toml)\n"
+UNKNOWN_HOST: Final = f"invalid host specified; {_ALLOW_HOST}"
+"""It begins with geth's words, which users search for."""
+REBOUND: Final = f"this looks like DNS rebinding; {_ALLOW_HOST}"
+UNKNOWN_ORIGIN: Final = "this origin may not use this node; allow it with --cors (evmesh anvil: --allow-origin)\n"
 
 Handler = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
 
@@ -133,7 +135,7 @@ class WebServer:
             return web.Response(status=400, text="more than one Host header\n")
         origin, host = request.headers.get("Origin"), request.headers.get("Host")
         if not self._policy.host_allowed(host):
-            return web.Response(status=403, text="invalid host specified\n")
+            return web.Response(status=403, text=UNKNOWN_HOST)
         if self._policy.is_rebound(origin, host, self._port_number) and _may_come_from_a_page(request):
             return web.Response(status=403, text=REBOUND)
         problem = "" if self._guard is None else self._guard(request.headers.get("Authorization"))
@@ -164,7 +166,7 @@ class WebServer:
             known = any(path == request.path for _, path in self._routes)
             return web.Response(status=405 if known else 404, text="not here; JSON-RPC is POST /\n")
         if not self._policy.may_post(origin, request.headers.get("Host")):
-            return web.Response(status=403, text="this origin may not use this node\n")
+            return web.Response(status=403, text=UNKNOWN_ORIGIN)
         if request.path in WEBSOCKET_PATHS and _wants_websocket(request):
             return await self._websocket.handle(request, self._dispatcher_for(request), self._is_trusted(request))
         response = await handler(request)
@@ -183,7 +185,7 @@ class WebServer:
     @staticmethod
     def _preflight(allowed: str | None) -> web.Response:
         if allowed is None:
-            return web.Response(status=403, text="this origin may not use this node\n")
+            return web.Response(status=403, text=UNKNOWN_ORIGIN)
         return web.Response(
             status=204,
             headers={

@@ -1,5 +1,6 @@
 """``evmesh anvil`` as tools start it: its banner, its files, and a state that goes from one run to the next."""
 
+import http.client
 import json
 import os
 import pty
@@ -11,7 +12,7 @@ import subprocess
 import sys
 import threading
 import time
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 import pytest
@@ -59,6 +60,23 @@ def test_a_state_goes_from_one_run_to_the_next(shell, tmp_path):
         assert client.balance(bytes.fromhex(OTHER[2:])) == 7
         client.call("evm_mine")
         assert client.block_number() == 6
+
+
+def test_a_public_host_name_is_answered_if_vhosts_has_it(shell):
+    def ask(client, host):
+        """As through a tunnel or a reverse proxy that keeps the Host header."""
+        request = json.dumps({"jsonrpc": "2.0", "id": 1, "method": "eth_chainId"})
+        with closing(http.client.HTTPConnection(client.url.removeprefix("http://"))) as connection:
+            connection.request("POST", "/", request, {"Host": host, "Content-Type": "application/json"})
+            answer = connection.getresponse()
+            return answer.status, answer.read().decode()
+
+    with anvil(shell, "--vhosts", "a.example,B.example", "--vhosts", "c.example") as client:
+        assert [ask(client, f"{name}.example:443")[0] for name in "abc"] == [200, 200, 200]
+        status, text = ask(client, "d.example")
+        assert status == 403
+        assert text.startswith("invalid host specified")
+        assert "--vhosts" in text
 
 
 def state_with_slots(path, count):

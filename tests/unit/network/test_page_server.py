@@ -72,6 +72,13 @@ async def test_a_rebound_name_gets_nothing(page, host):
         assert token not in text
 
 
+async def test_a_user_who_forwards_the_page_under_another_port_is_told_the_right_one(page):
+    base, _, session = page
+    status, text, _ = await get(session, base + "/", Host="localhost:1")
+    assert status == 403
+    assert f"open {base}" in text
+
+
 async def test_localhost_is_a_name_of_this_page(page):
     base, _, session = page
     port = base.rpartition(":")[2]

@@ -1,6 +1,9 @@
 """``--datadir`` with the Engine API: over real sockets, only for who knows the secret."""
 
+import asyncio
 import json
+import re
+import sys
 from base64 import urlsafe_b64encode
 
 import aiohttp
@@ -59,6 +62,29 @@ async def test_the_port_is_for_who_knows_the_secret(server):
             assert "engine_newPayloadV4" in (await socket.receive_json())["result"]
         async with session.post(server.rpc.url, data=HEAD) as response:  # the other port does not have the methods
             assert (await response.json())["error"]["code"] == -32601
+
+
+async def test_vhosts_allows_public_names_on_both_ports(tmp_path):
+    (tmp_path / "genesis.json").write_text(json.dumps(GENESIS))
+    files = ("--datadir", tmp_path / "data", "--genesis", tmp_path / "genesis.json")
+    options = ("--http-port", "0", "--authrpc-port", "0", "--vhosts", "a.example, b.example", "--vhosts", "c.example")
+    node = await asyncio.create_subprocess_exec(
+        sys.executable, "-m", "evmesh.node", *files, *options, stdout=asyncio.subprocess.PIPE
+    )
+    try:
+        http, engine = re.findall(r"http://\S+", (await node.stdout.readline()).decode())
+        async with aiohttp.ClientSession() as session:
+
+            async def status(url, name):
+                async with session.post(url, data=HEAD, headers={"Host": f"{name}.example"}) as response:
+                    return response.status
+
+            assert [await status(http, name) for name in "abcd"] == [200, 200, 200, 403]
+            assert [await status(engine, name) for name in "abcd"] == [401, 401, 401, 403]  # it still wants a token
+    finally:
+        if node.returncode is None:
+            node.terminate()
+        await node.communicate()
 
 
 def test_tokens():

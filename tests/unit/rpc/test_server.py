@@ -127,7 +127,8 @@ async def test_cross_origin(served: Any) -> None:
     service, session, _ = served
     status, _, headers = await post(served, Origin="https://app.example")
     assert (status, headers["Access-Control-Allow-Origin"], headers["Vary"]) == (200, "https://app.example", "Origin")
-    assert (await post(served, Origin="https://evil.example"))[0] == 403
+    status, body, _ = await post(served, Origin="https://evil.example")
+    assert (status, b"--cors" in body) == (403, True)
     same = service.url
     assert (await post(served, Origin=same))[0] == 200
     async with session.options(service.url, headers={"Origin": "https://app.example"}) as answer:
