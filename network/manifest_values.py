@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, Final
@@ -15,6 +14,7 @@ from evmesh.network.fork_source import read_header, read_url
 from evmesh.node.config import POOL_ORDERS, SYNC_MODES
 from evmesh.node.evm.native.choice import OF_FORMAT_1
 from evmesh.node.primitives.scalars import Address
+from evmesh.node.rpc.host_check import HOST_NAME_HINT, is_host_pattern
 from evmesh.node.telemetry.logs import LEVELS
 from evmesh.node.types.engines import ENGINES
 from evmesh.node.types.operations import CODE_BYTES_MAX
@@ -141,8 +141,8 @@ def _origin(text: str) -> str:
 
 def _host(text: str) -> str:
     """Check a host name, without scheme and port."""
-    if text != "*" and not re.fullmatch(r"[A-Za-z0-9_.-]+", text):
-        raise BadInput(f"{text!r} is no host name", "write node.example, without scheme and port, or * for all names")
+    if not is_host_pattern(text):
+        raise BadInput(f"{text!r} is no host name", HOST_NAME_HINT)
     return text
 
 

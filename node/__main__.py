@@ -32,6 +32,7 @@ from evmesh.node.node import Node, WrapEngine
 from evmesh.node.pool_journal import FILE_NAME as JOURNAL_FILE
 from evmesh.node.primitives.visible_text import visible
 from evmesh.node.protocols.copied_facts import open_facts
+from evmesh.node.rpc.host_check import HOST_NAME_HINT, is_host_pattern
 from evmesh.node.rpc.server import ServerConfig
 from evmesh.node.runtime import event_loop
 from evmesh.node.runtime.http_client import HttpClient
@@ -83,7 +84,7 @@ def main(arguments: list[str] | None = None) -> int:
     parser.add_argument("--http-host", default="127.0.0.1", help="with --datadir (default: %(default)s)")
     parser.add_argument("--http-port", type=int, default=8545, help="with --datadir (default: %(default)s; 0: any)")
     parser.add_argument(
-        "--vhosts", action="append", default=[], metavar="NAME", help="with --datadir: a public host name; * for all"
+        "--vhosts", action="append", default=[], metavar="NAME", help="with --datadir: allow this host name; * for all"
     )
     parser.add_argument("--genesis", type=Path, help="with --datadir: begin the chain with this file if there is none")
     parser.add_argument(
@@ -112,7 +113,10 @@ def main(arguments: list[str] | None = None) -> int:
         engine = None
     else:
         engine = (options.authrpc_host, options.authrpc_port, options.jwt_secret or options.datadir / JWT_FILE)
-    names = tuple(name.strip() for text in options.vhosts for name in text.split(","))
+    names = tuple(name.strip() for text in options.vhosts for name in text.split(",") if name.strip())
+    for name in names:
+        if not is_host_pattern(name):
+            return _refused(f"--vhosts: {name!r} is no host name; {HOST_NAME_HINT}", UNUSABLE)
     http = ServerConfig(host=options.http_host, port=options.http_port, allowed_hosts=names)
     return run_datadir(options.datadir, http, options.log_level, options.genesis, engine)
 

@@ -11,6 +11,7 @@ Programs send no Origin header and may call every method. For web pages:
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from ipaddress import ip_address
 from typing import Final
@@ -18,6 +19,13 @@ from typing import Final
 PRIVATE_ENDINGS: Final = (".localhost", ".internal", ".local", ".test", ".svc", ".evmesh")
 """Domains that do not exist in public DNS, so that only someone in the local network can point a name there at this
 machine. Docker's ``host.docker.internal`` and Kubernetes' ``evmesh-0.evmesh`` are such names."""
+
+HOST_NAME_HINT: Final = "write only the name, such as node.example, or * for all names"
+
+
+def is_host_pattern(text: str) -> bool:
+    """Whether the text can be an allowed host: a name without scheme and port, or "*"."""
+    return text == "*" or re.fullmatch(r"[A-Za-z0-9_.-]+", text) is not None
 
 
 def host_name(header: str) -> str:

@@ -44,6 +44,7 @@ class BlockTree:
         self._abandoned_root, self._abandoned_blocks = b"", 0
         """The longest branch that the head has left: its first block, and its length."""
         self._proposed: Counter[tuple[Address, int]] = Counter()
+        """The number of blocks for each proposer and slot, so that triage need not walk the tree."""
 
     def __contains__(self, root: object) -> bool:
         return root in self.blocks

@@ -109,6 +109,7 @@ def test_tokens():
         (["--config", "node.toml", "--authrpc-port", "1"], "go with --datadir"),
         (["--datadir", "x", "--jwt-secret", "y"], "add --authrpc-port"),
         (["--datadir", "x", "--authrpc-port", "70000"], "is no port"),
+        (["--datadir", "x", "--vhosts", "a.example,https://b.example"], "'https://b.example' is no host name"),
     ],
 )
 def test_flags_that_do_not_fit(arguments, told, capsys):
