@@ -77,10 +77,10 @@ def copy_database(run: RunDirectory, node: str, target: Path, stopped: bool = Fa
 
     target.mkdir(mode=0o700, exist_ok=True)
     try:
-        source = str(run.database_dir(node))
+        source = bytes(run.database_dir(node))
         with lmdb.open(source, readonly=True, create=False, lock=not stopped) as environment:
             last_commit = environment.info()["last_txnid"]
-            environment.copy(str(target), compact=True)
+            environment.copy(bytes(target), compact=True)  # type: ignore[arg-type]  # it takes bytes, too
             if stopped and environment.info()["last_txnid"] != last_commit:
                 raise Failure(
                     f"{node} wrote to its database during the copy", "another command has resumed it; try again"

@@ -67,7 +67,9 @@ class Engine:
 
 def _run(command: Sequence[str]) -> str:
     try:
-        done = subprocess.run(command, capture_output=True, text=True, timeout=patient(COMMAND_SECONDS), check=False)
+        done = subprocess.run(
+            command, capture_output=True, encoding="utf-8", errors="replace", timeout=patient(COMMAND_SECONDS)
+        )
     except subprocess.TimeoutExpired:
         raise Failure(f"{' '.join(command[:3])} did not end within {patient(COMMAND_SECONDS):g} s") from None
     if done.returncode:

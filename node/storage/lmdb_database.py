@@ -333,7 +333,7 @@ def _open(path: Path, map_size: int, synced: bool) -> Any:
     try:
         lmdb_pages.check_file(path)
         environment = lmdb.open(
-            str(path),
+            bytes(path),  # lmdb refuses a str if the name is not in the locale's encoding
             map_size=-(-map_size // lmdb_pages.GRANULE) * lmdb_pages.GRANULE,
             max_readers=READERS_MAX,
             max_spare_txns=1,

@@ -17,4 +17,4 @@ def release_locks(folder: Path) -> None:
     with contextlib.suppress(OSError):  # another process may be deleting the folder
         for lock_file in folder.rglob("lock.mdb"):
             with contextlib.suppress(lmdb.Error):  # the last process that closes a database removes its semaphores
-                lmdb.open(str(lock_file.parent), readonly=True, create=False).close()
+                lmdb.open(bytes(lock_file.parent), readonly=True, create=False).close()

@@ -40,7 +40,7 @@ class SharedDatabase:
             if writable:
                 path.mkdir(mode=0o700, parents=True, exist_ok=True)
             self._environment = _OPEN[self._path] = lmdb.open(
-                str(path), map_size=MAP_BYTES, readonly=not writable, create=writable, max_readers=READERS_MAX
+                bytes(path), map_size=MAP_BYTES, readonly=not writable, create=writable, max_readers=READERS_MAX
             )
         except (lmdb.Error, OSError) as error:
             raise DatabaseError(f"{path} cannot be opened: {error}") from None
@@ -81,7 +81,7 @@ class SharedDatabase:
         """Copy the current content of the database to an empty folder."""
         folder.mkdir(mode=0o700, parents=True)
         try:
-            self._environment.copy(str(folder), compact=True)
+            self._environment.copy(bytes(folder), compact=True)
         except (lmdb.Error, OSError) as error:
             raise DatabaseError(f"{self._path} cannot be copied: {error}") from None
 

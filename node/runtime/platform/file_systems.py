@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import subprocess
 from pathlib import Path
@@ -18,7 +19,7 @@ def remote_file_system(folder: Path, mounts: str | None = None) -> str:
     """The type of the network file system of ``folder``. Empty for a local file system, or if it is unknown."""
     if mounts is None:
         try:
-            mounts = subprocess.run(["mount"], capture_output=True, text=True, timeout=5, check=True).stdout
+            mounts = os.fsdecode(subprocess.run(["mount"], capture_output=True, timeout=5, check=True).stdout)
         except (OSError, subprocess.SubprocessError):
             return ""
     folder = folder.resolve()

@@ -41,7 +41,7 @@ def listener_at(port: int) -> Listener | None:
 
 def _listening_inodes(table: Path, port: int) -> list[str]:
     try:
-        rows = table.read_text().splitlines()[1:]
+        rows = table.read_text("ascii").splitlines()[1:]
     except OSError:
         return []
     found = []
@@ -55,7 +55,7 @@ def _listening_inodes(table: Path, port: int) -> list[str]:
 def _described(entry: Path) -> Listener:
     found = Listener(int(entry.name))
     with contextlib.suppress(OSError):
-        found = found._replace(name=(entry / "comm").read_text().strip())
+        found = found._replace(name=(entry / "comm").read_text("utf-8", "replace").strip())
         command = (entry / "cmdline").read_bytes().replace(b"\x00", b" ").decode("utf-8", "replace").strip()
         found = found._replace(command=command)
         found = found._replace(errors=os.readlink(entry / "fd" / "2"))

@@ -118,7 +118,7 @@ def seconds_since_start() -> float:
     fields = _stat("self") if system.HAS_PROC else None
     if fields is not None:
         with contextlib.suppress(OSError, ValueError):
-            uptime = float(Path("/proc/uptime").read_text().split()[0])
+            uptime = float(Path("/proc/uptime").read_text("ascii").split()[0])
             return max(0.0, uptime - int(fields[19]) / os.sysconf("SC_CLK_TCK"))
     return time.monotonic() - _IMPORTED
 

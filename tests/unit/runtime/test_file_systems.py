@@ -40,3 +40,11 @@ def test_what_a_folder_lies_on(mounts, folder, kind):
 
 def test_this_machine_tells(tmp_path):
     assert isinstance(remote_file_system(tmp_path), str)
+
+
+def test_a_disk_whose_name_is_not_utf_8_does_not_hide_the_others(tmp_path, monkeypatch):
+    (tmp_path / "mounts").write_bytes(LINUX.encode() + "/dev/sdb1 on /media/clé type vfat (rw)\n".encode("latin-1"))
+    (tmp_path / "mount").write_text(f"#!/bin/sh\ncat '{tmp_path}/mounts'\n")
+    (tmp_path / "mount").chmod(0o700)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    assert remote_file_system(Path("/mnt/c/Users/me")) == "9p"
