@@ -6,12 +6,32 @@ the terminal are escaped. JSON output is exact, because JSON escapes them itself
 
 from __future__ import annotations
 
+import codecs
+import io
 import json
 import os
 import sys
-from typing import Any, TextIO
+from typing import Any, Final, TextIO
 
-from evmesh.node.primitives.visible_text import visible
+from evmesh.node.primitives.visible_text import escaped, visible
+
+_IN_ASCII: Final = dict(zip("✔✘…·—→◀└├─│⋮", "+x~--><`+-|:", strict=True))
+"""One character for each of evmesh's symbols, so that tables stay aligned."""
+
+
+def replace_missing_characters(*streams: TextIO) -> None:
+    """Let streams print all text, also if their encoding is not UTF-8: symbols in ASCII, other characters escaped."""
+    codecs.register_error("evmesh", _replacement)
+    for stream in streams:
+        if isinstance(stream, io.TextIOWrapper):
+            stream.reconfigure(errors="evmesh")
+
+
+def _replacement(error: UnicodeError) -> tuple[str, int]:
+    if not isinstance(error, UnicodeEncodeError):
+        raise error
+    missing = error.object[error.start : error.end]
+    return "".join(_IN_ASCII.get(character) or escaped(character) for character in missing), error.end
 
 
 def say(text: str = "", to: TextIO | None = None, end: str = "\n") -> None:

@@ -11,11 +11,12 @@ from evmesh.network import interrupts
 from evmesh.network.cli.group import evmesh
 from evmesh.network.cli.output import report_failure
 from evmesh.network.failures import EXIT_FAILURE, EXIT_INTERRUPTED, Failure
-from evmesh.network.say import nobody_reads, say
+from evmesh.network.say import nobody_reads, replace_missing_characters, say
 
 
 def run(words: list[str]) -> int:
     """Run the command line and return its exit code."""
+    replace_missing_characters(sys.stdout, sys.stderr)
     try:
         with interrupts.Unwrapped():
             code = evmesh.main(words, prog_name="evmesh", standalone_mode=False)

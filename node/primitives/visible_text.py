@@ -24,4 +24,9 @@ def visible(text: str) -> str:
     """``text`` on one line, with controls, direction marks and invisible characters written as ``\\u{1b}``."""
     if text.isascii() and text.isprintable():
         return text
-    return _UNSEEN.sub(lambda found: _SHORT.get(found[0]) or f"\\u{{{ord(found[0]):x}}}", text)
+    return _UNSEEN.sub(lambda found: _SHORT.get(found[0]) or escaped(found[0]), text)
+
+
+def escaped(character: str) -> str:
+    """A character written as its number: ``\\u{1b}``."""
+    return f"\\u{{{ord(character):x}}}"

@@ -1,5 +1,6 @@
 """What commands look like on a terminal, and that pipes stay plain."""
 
+import io
 import json
 import os
 import pty
@@ -15,6 +16,7 @@ from evmesh.network.cli.output import Output
 from evmesh.network.cli.progress import progress
 from evmesh.network.cli.status_table import Pace
 from evmesh.network.cluster.observer import NodeStatus
+from evmesh.network.say import replace_missing_characters, say
 
 ROOT = Path(__file__).resolve().parents[3]
 
@@ -190,3 +192,18 @@ def test_json_documents_are_not_decorated():
         text=True,
     )
     assert json.loads(done.stdout)["checks"]
+
+
+@pytest.mark.parametrize(
+    ("encoding", "shown"),
+    [
+        ("utf-8", "✔ 0x91…d2 · jörg 日本"),
+        ("latin-1", "+ 0x91~d2 · jörg \\u{65e5}\\u{672c}"),
+        ("ascii", "+ 0x91~d2 - j\\u{f6}rg \\u{65e5}\\u{672c}"),
+    ],
+)
+def test_characters_that_the_terminal_lacks_are_replaced(encoding, shown):
+    stream = io.TextIOWrapper(io.BytesIO(), encoding)
+    replace_missing_characters(stream)
+    say("✔ 0x91…d2 · jörg 日本", stream)
+    assert stream.buffer.getvalue().decode(encoding) == shown + "\n"
