@@ -8,7 +8,8 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any
 
-from evmesh.network.cli.output import Output, is_terminal, rich_table, styled
+from evmesh.network.cli.output import Output, is_terminal, styled
+from evmesh.network.cli.tables import TerminalTable
 
 
 class Screen:
@@ -33,7 +34,7 @@ class Screen:
             self._out.lines(below)
         else:
             after = map(styled, [note, *below] if note else below)
-            self._replace([*map(styled, above), rich_table(columns, rows), *after])
+            self._replace([*map(styled, above), TerminalTable(columns, rows), *after])
 
 
 @contextmanager
@@ -49,5 +50,5 @@ def live(out: Output) -> Iterator[Screen]:
     from rich import live as lives
 
     shown = console.Console(highlight=False, no_color="NO_COLOR" in os.environ)
-    with lives.Live(console=shown, auto_refresh=False, vertical_overflow="crop") as view:
+    with lives.Live(console=shown, auto_refresh=False, vertical_overflow="ellipsis") as view:
         yield Screen(out, lambda parts: view.update(console.Group(*parts), refresh=True))

@@ -10,18 +10,12 @@ import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any, Final, TextIO
+from typing import Any, TextIO
 
+from evmesh.network.cli.tables import BAD, GOOD, TerminalTable, plain_table
 from evmesh.network.failures import Failure, Interrupted
 from evmesh.network.say import nobody_reads, say, say_json
 from evmesh.node.primitives.visible_text import visible
-
-_GOOD: Final = "green"
-_BAD: Final = "bold red"
-_CELL_STYLES: Final = {
-    **dict.fromkeys(("✔", "yes"), _GOOD),
-    **dict.fromkeys(("✘", "NO", "stopped", "not answering"), _BAD),
-}
 
 
 class Output:
@@ -97,12 +91,14 @@ class Output:
         if not self._quiet:
             say(text, sys.stderr)
 
-    def table(self, columns: Sequence[str], rows: Sequence[Sequence[str]], note: str = "") -> None:
-        """Print a table. ``note`` follows its last row."""
+    def table(
+        self, columns: Sequence[str], rows: Sequence[Sequence[str]], note: str = "", wrap_text: bool = False
+    ) -> None:
+        """Print a table. ``note`` follows its last row. ``wrap_text``: the last column has sentences."""
         if self.as_json or self._quiet:
             return
         if is_terminal(sys.stdout) and "NO_COLOR" not in os.environ:
-            _print_rich(columns, rows, note)
+            _print_rich(TerminalTable(columns, rows, wrap_text), note)
             return
         self.lines(plain_table(columns, rows, note))
 
@@ -112,37 +108,12 @@ def is_terminal(stream: TextIO) -> bool:
     return stream.isatty() and os.environ.get("TERM") != "dumb"
 
 
-def plain_table(columns: Sequence[str], rows: Sequence[Sequence[str]], note: str = "") -> list[str]:
-    """A table as plain text, with two spaces between the columns."""
-    cells = [[visible(cell) for cell in row] for row in (columns, *rows)]
-    widths = [max(len(row[column]) for row in cells) for column in range(len(columns))]
-    lines = ["  ".join(text.ljust(width) for text, width in zip(row, widths, strict=True)).rstrip() for row in cells]
-    if note:
-        lines[-1] += f"  {note}"
-    return lines
-
-
-def rich_table(columns: Sequence[str], rows: Sequence[Sequence[str]]) -> Any:
-    """A table for rich."""
+def _print_rich(table: TerminalTable, note: str) -> None:
     # not at the top: it takes longer than most commands, and only a terminal needs it
-    from rich.table import Table
-
-    # the same
-    from rich.text import Text
-
-    table = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0), header_style="bold")
-    for column in columns:
-        table.add_column(Text(visible(column)), no_wrap=True, overflow="fold")
-    for row in rows:
-        table.add_row(*(Text(visible(cell), style=_CELL_STYLES.get(cell, "")) for cell in row))
-    return table
-
-
-def _print_rich(columns: Sequence[str], rows: Sequence[Sequence[str]], note: str) -> None:
     from rich.console import Console
 
-    console = Console(highlight=False)
-    console.print(rich_table(columns, rows))
+    console = Console(highlight=False, soft_wrap=True)  # the terminal wraps, so that copied values have no line breaks
+    console.print(table)
     if note:
         console.print(styled(note))
 
@@ -152,7 +123,7 @@ def styled(text: str) -> Any:
     from rich.text import Text
 
     bad, good = text.startswith(("✘", "fault:", "convicted:")), text.startswith("✔")
-    return Text(visible(text), style=_BAD if bad else _GOOD if good else "")
+    return Text(visible(text), style=BAD if bad else GOOD if good else "")
 
 
 def report_failure(failure: Failure, as_json: bool) -> None:

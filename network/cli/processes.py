@@ -167,7 +167,8 @@ def _mutated(run: RunDirectory, node: str, name: str, out: Output) -> bool:
     from evmesh.network.faults.evm_bugs import EVM_BUGS
 
     if name == "list":
-        out.table(["bug", "instruction", "what"], [[bug.name, bug.opcode.name, bug.what] for bug in EVM_BUGS.values()])
+        rows = [[bug.name, bug.opcode.name, bug.what] for bug in EVM_BUGS.values()]
+        out.table(["bug", "instruction", "what"], rows, wrap_text=True)
         out.document({"bugs": {bug.name: bug.what for bug in EVM_BUGS.values()}})
         return False
     if name not in EVM_BUGS:

@@ -67,7 +67,7 @@ def doctor(as_json: bool) -> None:
         documents.append({"check": name, "ok": good, "detail": text})
         if not good:
             failed.append(name)
-    out.table(["", "check", "detail"], rows)
+    out.table(["", "check", "detail"], rows, wrap_text=True)
     out.document({"ok": not failed, "checks": documents})
     if failed:
         raise click.exceptions.Exit(1)

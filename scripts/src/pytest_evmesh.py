@@ -189,7 +189,7 @@ def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> Non
     fork = config.option.evmesh_whatif
     if not fork:
         return
-    from evmesh.network.cli.output import plain_table
+    from evmesh.network.cli.tables import plain_table
     from evmesh.network.whatif import Summary, check_fork
     from evmesh.network.whatif_report import columns, in_words, readable, table
     from evmesh.node.forks.names import KNOWN

@@ -4,6 +4,7 @@ import io
 import json
 import os
 import pty
+import re
 import select
 import subprocess
 import sys
@@ -54,10 +55,10 @@ with progress(evil, 1) as bar:
 """
 
 
-def on_a_terminal(program, only_stderr=False):
+def on_a_terminal(program, only_stderr=False, width=100):
     """(what a program writes to a terminal, what to a pipe)."""
     master, slave = pty.openpty()
-    environment = {**os.environ, "TERM": "xterm", "COLUMNS": "100"}
+    environment = {**os.environ, "TERM": "xterm", "COLUMNS": str(width), "PYTHONIOENCODING": "utf-8"}
     environment.pop("NO_COLOR", None)
     process = subprocess.Popen(
         [sys.executable, "-c", program],
@@ -111,6 +112,46 @@ def test_a_live_table_is_drawn_over():
     assert shown.count("network x") >= 2
     assert "\x1b[1A" in shown  # it went up to where the first one began
     assert shown.index("7") < shown.index("\x1b[1A") < shown.rindex("8")
+
+
+def table_on_a_terminal(width, columns, *rows, live=False, wrap_text=False):
+    program = f"""
+from evmesh.network.cli.live import live
+from evmesh.network.cli.output import Output
+if {live}:
+    with live(Output()) as screen:
+        screen.show({columns}, {rows})
+else:
+    Output().table({columns}, {rows}, wrap_text={wrap_text})
+"""
+    shown, _ = on_a_terminal(program, width=width)
+    return re.sub(r"\x1b\[[0-9;?]*[a-zA-Z]", "", shown).splitlines()
+
+
+@pytest.mark.parametrize(
+    ("width", "lines"),
+    [
+        (25, ["node  role       head", "n0    validator  12345678"]),
+        (24, ["node role      head", "n0   validator 12345678"]),
+        (22, ["node  role", "n0    validator", "", "node  head", "n0    12345678"]),
+    ],
+)
+def test_a_narrow_terminal_moves_columns_closer_and_then_into_another_table(width, lines):
+    assert table_on_a_terminal(width, ["node", "role", "head"], ["n0", "validator", "12345678"]) == lines
+
+
+@pytest.mark.parametrize("live", [False, True])
+@pytest.mark.parametrize("width", [80, 40, 10])
+def test_no_terminal_is_so_narrow_that_it_cuts_a_value(width, live):
+    row = ["0", "0x" + "a1" * 20, "10000.077", "1234567", "0x" + "b2" * 32]
+    shown = "".join(table_on_a_terminal(width, ["", "address", "ETH", "nonce", "private key"], row, live=live))
+    assert [value for value in row if value not in shown] == []
+
+
+def test_a_long_text_stays_in_its_row():
+    text = "linux on x86_64; nodes are forks of one process"
+    lines = table_on_a_terminal(30, ["", "check", "detail"], ["✔", "platform", text], wrap_text=True)
+    assert lines[1] == f"✔  platform  {text}"
 
 
 def test_nobody_elses_text_steers_the_terminal():

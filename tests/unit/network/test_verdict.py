@@ -5,8 +5,9 @@ import pytest
 from evmesh.network import demo
 from evmesh.network.accounts import derive_accounts, seed_of
 from evmesh.network.cli.banner import banner
-from evmesh.network.cli.output import plain_table, seconds, shorten
+from evmesh.network.cli.output import seconds, shorten
 from evmesh.network.cli.status_table import client_in_words, conflicts, status_rows
+from evmesh.network.cli.tables import plain_table
 from evmesh.network.client import NodeClient
 from evmesh.network.cluster.observer import Comparison, NodeStatus, Reading
 from evmesh.network.failures import Failure
