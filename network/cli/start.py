@@ -202,7 +202,8 @@ def _resume(given: dict[str, Any], clean: bool, out: Output) -> RunDirectory:
     """Continue a stopped network with its old settings and ports. Only the port of its page can change."""
     if clean:
         raise BadInput("--resume and --clean exclude each other", "use only one of them")
-    run = run_directory.find(given.pop("name", None), must_run=False)
+    last = run_directory.latest()
+    run = run_directory.find(given.pop("name", None if last is None else last.name), must_run=False)
     page: dict[str, Any] = {key: given.pop(key) for key in ("page", "page_port") if key in given}
     remote: dict[str, Any] = {key: given.pop(key) for key in ("fork_url", "fork_header") if key in given}
     if given:

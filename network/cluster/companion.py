@@ -58,13 +58,9 @@ def violation_file(run: RunDirectory) -> Path:
     return run.path / "violation.json"
 
 
-def _stop_file(run: RunDirectory) -> Path:
-    return run.path / "stopped"
-
-
 def announce_stop(run: RunDirectory) -> None:
     """Record that a user stops the whole network, so that the end of nodes is not reported as a problem."""
-    _stop_file(run).touch()
+    run.stop_file().touch()
     judge = record_of(run, COMPANION_JUDGE)
     if judge is not None:
         process.stop_all([judge], 2.0)
@@ -72,12 +68,12 @@ def announce_stop(run: RunDirectory) -> None:
 
 def forget_stop(run: RunDirectory) -> None:
     """Remove that record, because nodes are started again."""
-    _stop_file(run).unlink(missing_ok=True)
+    run.stop_file().unlink(missing_ok=True)
 
 
 def is_stopped(run: RunDirectory) -> bool:
     """Whether a user has stopped or deleted the whole network."""
-    return _stop_file(run).exists() or not run.path.exists()
+    return run.stop_file().exists() or not run.path.exists()
 
 
 def check_verdict(run: RunDirectory) -> None:

@@ -227,6 +227,10 @@ class RunDirectory:
         """The last process of a node, whether it runs or not."""
         return ProcessRecord.read(self.process_file(node))
 
+    def stop_file(self) -> Path:
+        """The file that exists if a user has stopped the whole network."""
+        return self.path / "stopped"
+
     def running(self) -> dict[str, ProcessRecord]:
         """The running processes by node."""
         records = {node: self.record(node) for node in self.node_names()}
@@ -403,7 +407,10 @@ def latest() -> RunDirectory | None:
 
 
 def find(name: str | None, must_run: bool = True) -> RunDirectory:
-    """The network for a command: by name, else the latest one that runs. Raises BadInput or Failure."""
+    """The network for a command: by name, else the latest one that runs. Raises BadInput or Failure.
+
+    Without ``must_run`` it is the latest network also if none runs, or if no user has stopped that network.
+    """
     if name is not None:
         run = RunDirectory(state_home() / check_name(name))
         if not (run.path / "network.json").is_file():
@@ -413,7 +420,7 @@ def find(name: str | None, must_run: bool = True) -> RunDirectory:
             raise Failure(f"network {name} is not running", f"start it again with: evmesh up --resume --name {name}")
         return run
     last = latest()
-    if last is not None and (not must_run or last.running()):
+    if last is not None and (last.running() or not (must_run or last.stop_file().exists())):
         return last
     running = [run for run in all_runs() if run.running()]
     if len(running) == 1:
@@ -421,6 +428,8 @@ def find(name: str | None, must_run: bool = True) -> RunDirectory:
     if running:
         names = ", ".join(run.name for run in running)
         raise BadInput(f"several networks are running: {names}", "say which one with --network NAME")
+    if last is not None and not must_run:
+        return last
     hint = (
         f"start one with: evmesh up{f', or continue the last with: evmesh up --resume ({last.name})' if last else ''}"
     )

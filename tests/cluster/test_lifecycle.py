@@ -284,3 +284,14 @@ def test_a_geth_genesis_file(shell, tmp_path):
     assert sent["receipt"]["status"] == "0x1"
     one.close()
     shell.json("down", one.name, "--remove")
+
+
+def test_commands_prefer_a_running_network_to_a_later_one_that_a_user_has_stopped(shell):
+    for name in ("mine", "later"):
+        shell.up("--nodes", "1", "--name", name).close()
+    shell.json("kill", "n0")
+    assert shell.json("status")["name"] == "later", "it has no running node, but nobody has stopped the network"
+    shell.json("restart", "n0")
+    shell.json("down", "later")
+    assert shell.json("status")["name"] == "mine"
+    assert shell.json("up", "-d", "--resume")["name"] == "later"
