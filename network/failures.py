@@ -67,6 +67,12 @@ class Busy(Failure):
     exit_code = EXIT_BUSY
 
 
+def system_error_in_words(error: OSError) -> str:
+    """The file, if the error names one, and the reason: ``/data: Permission denied``."""
+    reason = error.strerror or str(error)
+    return reason if error.filename is None else f"{error.filename}: {reason}"
+
+
 def nearest(word: str, known: Iterable[str], otherwise: str = "") -> str:
     """A hint for an unknown word: the most similar known one, or else ``otherwise`` (default: all known ones)."""
     import difflib  # not at the top: only a mistyped word needs it

@@ -19,6 +19,15 @@ _IN_ASCII: Final = dict(zip("✔✘…·—→◀└├─│⋮", "+x~--><`+-|:
 """One character for each of evmesh's symbols, so that tables stay aligned."""
 
 
+def open_closed_streams() -> None:
+    """Discard the output to streams that the caller has closed (``>&-``). Else the next file would get their number."""
+    for name, mode in (("stdin", "r"), ("stdout", "w"), ("stderr", "w")):
+        if getattr(sys, name) is None:
+            descriptor = os.open(os.devnull, os.O_RDWR)
+            os.set_inheritable(descriptor, True)
+            setattr(sys, name, os.fdopen(descriptor, mode, encoding="utf-8", closefd=False))
+
+
 def replace_missing_characters(*streams: TextIO) -> None:
     """Let streams print all text, also if their encoding is not UTF-8: symbols in ASCII, other characters escaped."""
     codecs.register_error("evmesh", _replacement)

@@ -98,7 +98,7 @@ Examples:
 @click.option("--auto-impersonate", "--auto-unlock", is_flag=True, help="Send transactions from any account.")
 @click.option("--allow-origin", help="Another website that may use all methods; * for all.")
 @click.option("--vhosts", multiple=True, metavar="NAME", help="Also answer under this public host name; * for all.")
-@click.option("-q", "--quiet", "--silent", is_flag=True, help="Print nothing.")
+@click.option("-q", "--quiet", "--silent", is_flag=True, help="Print nothing but errors.")
 @artifacts_option("to show where calls fail")
 @click.option("--order", help="Of transactions in blocks: fees (default), or fifo, as they come.")
 @click.option("--max-transactions", type=int, help="In a block (default: no limit).")

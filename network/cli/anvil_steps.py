@@ -67,8 +67,9 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
             state_file.save(clients[0], target)
         except (Failure, OSError, KeyboardInterrupt) as error:
             keep_files = True
-            out.progress(f"warning: the state could not be written to {target}: {str(error) or 'interrupted'}")
-            out.progress(f"the network's files are kept; continue with: evmesh up --resume --name {directory.name}")
+            loud = Output()  # also with --quiet: else the user would not know that the file is old
+            loud.progress(f"warning: the state could not be written to {target}: {str(error) or 'interrupted'}")
+            loud.progress(f"the network's files are kept; continue with: evmesh up --resume --name {directory.name}")
 
     def clean_up() -> None:
         if not directory.running() and not keep_files:

@@ -16,6 +16,7 @@ from evmesh.network.cli.tables import BAD, GOOD, TerminalTable, plain_table
 from evmesh.network.failures import Failure, Interrupted
 from evmesh.network.say import nobody_reads, say, say_json
 from evmesh.node.primitives.visible_text import visible
+from evmesh.node.runtime.platform.cache_folder import home_folder
 
 
 class Output:
@@ -164,6 +165,6 @@ def shown(value: int | str | None) -> str:
 
 def with_tilde(path: Path) -> str:
     """A path with ~ for the home folder."""
-    home = str(Path.home())
+    home = str(home_folder())
     text = str(path)
     return "~" + text.removeprefix(home) if text.startswith(home + "/") else text

@@ -2,21 +2,47 @@
 
 from __future__ import annotations
 
+import errno
 import io
 import sys
+from typing import Final
 
 import click
 
 from evmesh.network import interrupts
 from evmesh.network.cli.group import evmesh
 from evmesh.network.cli.output import report_failure
-from evmesh.network.failures import EXIT_FAILURE, EXIT_INTERRUPTED, Failure
-from evmesh.network.say import nobody_reads, replace_missing_characters, say
+from evmesh.network.failures import EXIT_FAILURE, EXIT_INTERRUPTED, Failure, system_error_in_words
+from evmesh.network.say import nobody_reads, open_closed_streams, replace_missing_characters, say
+
+_HINTS: Final = {
+    **dict.fromkeys((errno.ENOSPC, errno.EDQUOT), "free some space, and try again"),
+    **dict.fromkeys((errno.EACCES, errno.EROFS), "check the owner and the permissions, also of the folders above"),
+    **dict.fromkeys((errno.EMFILE, errno.ENFILE), "raise the limit with ulimit -n"),
+}
+"""For errors that the machine can cause in any command. Other errors keep their traceback: they may be bugs."""
 
 
 def run(words: list[str]) -> int:
     """Run the command line and return its exit code."""
+    open_closed_streams()
     replace_missing_characters(sys.stdout, sys.stderr)
+    try:
+        return _run(words)
+    except OSError as error:
+        if error.errno not in _HINTS:
+            raise
+        failure = Failure(system_error_in_words(error), _HINTS[error.errno])
+    try:
+        sys.stdout.flush()
+        report_failure(failure, "--json" in words)
+    except OSError:  # standard output is what cannot be written
+        nobody_reads(sys.stdout)
+        report_failure(failure, as_json=False)
+    return EXIT_FAILURE
+
+
+def _run(words: list[str]) -> int:
     try:
         with interrupts.Unwrapped():
             code = evmesh.main(words, prog_name="evmesh", standalone_mode=False)

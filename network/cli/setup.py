@@ -18,7 +18,7 @@ from evmesh.network.cli.group import evmesh, json_option
 from evmesh.network.cli.output import Output
 from evmesh.network.cli.setting_options import setting_options
 from evmesh.network.cluster import port_holders, ports, run_directory
-from evmesh.network.failures import BadInput, Failure
+from evmesh.network.failures import BadInput, Failure, system_error_in_words
 from evmesh.network.manifest import Manifest
 from evmesh.node.evm.native import choice, elf, object_file
 from evmesh.node.runtime.platform import chosen, limits
@@ -62,7 +62,10 @@ def doctor(as_json: bool) -> None:
     ]
     rows, documents, failed = [], [], []
     for name, check in checks:
-        good, text = check()
+        try:
+            good, text = check()
+        except OSError as error:
+            good, text = False, system_error_in_words(error)
         rows.append(["✔" if good else "✘", name, text])
         documents.append({"check": name, "ok": good, "detail": text})
         if not good:
@@ -136,7 +139,9 @@ def _state_folder() -> tuple[bool, str]:
     home = run_directory.state_home()
     if kind := remote_file_system(_existing(home)):
         return False, f"{home} is on {kind}, which can damage databases; set XDG_STATE_HOME to a folder on a local disk"
-    return os.access(_existing(home), os.W_OK), str(home)
+    if not os.access(_existing(home), os.W_OK):
+        return False, f"you may not write to {_existing(home)}; set XDG_STATE_HOME to a folder you can write"
+    return True, str(home)
 
 
 def _disk() -> tuple[bool, str]:

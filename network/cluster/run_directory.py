@@ -47,6 +47,7 @@ from evmesh.network.failures import BadInput, Busy, Failure
 from evmesh.network.faults.kinds import BUG_FILE
 from evmesh.network.interrupts import BeforeTermination
 from evmesh.node.primitives.frozen import frozen
+from evmesh.node.runtime.platform.cache_folder import home_folder
 from evmesh.node.storage.lmdb_locks import release_locks
 
 FORMAT: Final = 1
@@ -319,7 +320,7 @@ def moved_config(text: str, http_port: int, p2p_port: int, bootnodes: Iterable[s
 def state_home() -> Path:
     """The folder of all run directories (XDG Base Directory Specification)."""
     home = os.environ.get("XDG_STATE_HOME", "")
-    base = Path(home) if home.startswith("/") else Path.home() / ".local" / "state"  # ignore relative paths
+    base = Path(home) if home.startswith("/") else home_folder() / ".local" / "state"  # ignore relative paths
     return base / "evmesh"
 
 
@@ -327,7 +328,7 @@ def all_runs() -> list[RunDirectory]:
     """All networks on disk, sorted by name."""
     try:
         entries = sorted(state_home().iterdir())
-    except FileNotFoundError:
+    except (FileNotFoundError, NotADirectoryError):
         return []
     return [RunDirectory(path) for path in entries if not path.is_symlink() and (path / "network.json").is_file()]
 
@@ -355,9 +356,8 @@ def new_name() -> str:
 def create(name: str, home: Path | None = None) -> RunDirectory:
     """Create a new, empty directory, in ``home`` if given. Raises Busy if it exists."""
     path = (home or state_home()) / check_name(name)
-    path.parent.mkdir(parents=True, exist_ok=True)
     try:
-        path.mkdir(mode=0o700)
+        path.mkdir(mode=0o700, parents=True)
     except FileExistsError:
         raise Busy(
             f"network {name} exists already in {path}",

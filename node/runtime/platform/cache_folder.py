@@ -15,13 +15,21 @@ from evmesh.node.runtime.platform import system
 VARIABLE: Final = "EVMESH_CACHE_DIR"
 
 
+def home_folder() -> Path:
+    """The user's home. A user of a container may have none; then it is the root folder, as in Docker."""
+    try:
+        return Path.home()
+    except RuntimeError:
+        return Path("/")
+
+
 def cache_folder(part: str) -> Path:
     """The folder ``part`` in EVMESH_CACHE_DIR, or else in the user's cache."""
     chosen = os.environ.get(VARIABLE)
     if chosen:
         return Path(chosen) / part
     home = os.environ.get("XDG_CACHE_HOME")
-    return (Path(home) if home else Path.home() / ".cache") / "evmesh" / part
+    return (Path(home) if home else home_folder() / ".cache") / "evmesh" / part
 
 
 def is_ours_alone(path: Path) -> bool:

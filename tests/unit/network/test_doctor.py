@@ -1,5 +1,6 @@
 """``doctor`` tells what was chosen for this system."""
 
+import errno
 import json
 import os
 import subprocess
@@ -7,6 +8,7 @@ import sys
 
 import pytest
 
+from evmesh.network.cli.setup import doctor
 from evmesh.node.evm.native import llvm
 
 
@@ -33,3 +35,15 @@ def test_what_was_forced():
     assert "each node is started as a program, known by ps (EVMESH_PLAIN_PLATFORM is set)" in checks["platform"]
     assert checks["evm"] == "plain"
     assert told(EVMESH_EVM="fast")["evm"].startswith("EVMESH_EVM: 'fast' is not one of")
+
+
+def test_a_check_that_the_system_refuses_does_not_hide_the_others(monkeypatch, capsys):
+    def refuse():
+        raise PermissionError(errno.EACCES, "Permission denied", "/state/evmesh")
+
+    monkeypatch.setattr("evmesh.network.cluster.run_directory.state_home", refuse)  # root may open every real folder
+    monkeypatch.setenv("EVMESH_EVM", "plain")
+    assert doctor.main(["--json"], standalone_mode=False) == 1
+    checks = {check["check"]: check for check in json.loads(capsys.readouterr().out)["checks"]}
+    assert checks["state folder"]["detail"] == "/state/evmesh: Permission denied"
+    assert checks["python"]["ok"]

@@ -5,11 +5,14 @@ import json
 import os
 import stat
 import tomllib
+from pathlib import Path
 
 import pytest
 
+from evmesh.network.cli.output import with_tilde
 from evmesh.network.cluster import process, run_directory
 from evmesh.network.failures import BadInput, Busy, Failure
+from evmesh.node.runtime.platform.cache_folder import cache_folder
 
 
 def test_names_are_two_words_and_new(make_run):
@@ -154,3 +157,12 @@ port = 1
         "bootnodes": ["b@10.0.0.6:30305"],
         "load": {"port": 1},
     }
+
+
+def test_a_user_without_a_home_has_the_root_folder_as_in_docker(monkeypatch):
+    for variable in ("HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME", "EVMESH_CACHE_DIR"):
+        monkeypatch.delenv(variable, raising=False)
+    monkeypatch.setattr(os, "getuid", lambda: 1_234_567_890)  # no such user
+    assert run_directory.state_home() == Path("/.local/state/evmesh")
+    assert cache_folder("native") == Path("/.cache/evmesh/native")
+    assert with_tilde(Path("/data/evmesh")) == "/data/evmesh"
