@@ -330,7 +330,12 @@ def all_runs() -> list[RunDirectory]:
         entries = sorted(state_home().iterdir())
     except (FileNotFoundError, NotADirectoryError):
         return []
-    return [RunDirectory(path) for path in entries if not path.is_symlink() and (path / "network.json").is_file()]
+    return [RunDirectory(path) for path in entries if not path.is_symlink() and _is_network(path)]
+
+
+def _is_network(folder: Path) -> bool:
+    """False also for a folder that this user may not enter, such as that of a network started with sudo."""
+    return os.path.isfile(folder / "network.json")  # Path.is_file would raise
 
 
 def check_name(name: str) -> str:
@@ -403,7 +408,7 @@ def latest() -> RunDirectory | None:
         target = state_home() / os.readlink(path)
     except OSError:
         return None
-    return RunDirectory(target) if (target / "network.json").is_file() else None
+    return RunDirectory(target) if _is_network(target) else None
 
 
 def find(name: str | None, must_run: bool = True) -> RunDirectory:

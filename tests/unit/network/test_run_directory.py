@@ -166,3 +166,20 @@ def test_a_user_without_a_home_has_the_root_folder_as_in_docker(monkeypatch):
     assert run_directory.state_home() == Path("/.local/state/evmesh")
     assert cache_folder("native") == Path("/.cache/evmesh/native")
     assert with_tilde(Path("/data/evmesh")) == "/data/evmesh"
+
+
+def test_a_network_that_root_has_started_does_not_block_the_others(make_run, state_home, monkeypatch):
+    """On a Mac, sudo keeps the user's home."""
+    make_run("mine")
+    run_directory.mark_latest(make_run("roots"))
+    real_stat = os.stat
+
+    def stat_as_user(path, **options):  # tests may run as root, who can enter every folder
+        if str(path).endswith("roots/network.json"):
+            raise PermissionError(errno.EACCES, "Permission denied", str(path))
+        return real_stat(path, **options)
+
+    with monkeypatch.context() as patched:
+        patched.setattr(os, "stat", stat_as_user)
+        assert [run.name for run in run_directory.all_runs()] == ["mine"]
+        assert run_directory.latest() is None
