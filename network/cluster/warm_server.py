@@ -8,7 +8,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
-import select
+import selectors
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
@@ -111,9 +111,10 @@ class WarmServer:
             raise self._broken() from None
 
     def _read(self, wait_seconds: float) -> None:
-        readable, _, _ = select.select([self._replies], [], [], wait_seconds)
-        if not readable:
-            return
+        with selectors.DefaultSelector() as selector:  # select() fails in a program with over 1,024 open files
+            selector.register(self._replies, selectors.EVENT_READ)
+            if not selector.select(wait_seconds):
+                return
         chunk = os.read(self._replies.fileno(), 65_536)
         if not chunk:
             raise self._broken()

@@ -20,7 +20,7 @@ import contextlib
 import heapq
 import random
 from collections import deque
-from collections.abc import Callable, Coroutine, Generator, Iterable
+from collections.abc import Callable, Coroutine, Generator, Iterable, Iterator
 from contextvars import Context, ContextVar, copy_context
 from typing import Any, Final, TypeVar, TypeVarTuple
 from weakref import WeakKeyDictionary
@@ -274,7 +274,8 @@ class VirtualTimeLoop(asyncio.BaseEventLoop):
 
         self._halt, self._halt_ns = halt, until_ns
         try:
-            self.run_forever()
+            with _other_loop_set_aside(self):
+                self.run_forever()
         finally:
             self._halt = self._halt_ns = None
         return met
@@ -318,6 +319,25 @@ class VirtualTimeLoop(asyncio.BaseEventLoop):
                 task._log_destroy_pending = False  # type: ignore[attr-defined]
                 _UNDEAD.append(task)
         self.set_exception_handler(None)
+
+
+@contextlib.contextmanager
+def _other_loop_set_aside(loop: asyncio.AbstractEventLoop) -> Iterator[None]:
+    """Let ``loop`` run although the caller is in another one, as in a notebook or an async test. That one waits."""
+    other = asyncio._get_running_loop()
+    if other in (None, loop):
+        yield
+        return
+    task = asyncio.current_task(other)
+    if task is not None:
+        asyncio._leave_task(other, task)  # from Python 3.14 on, a thread has only one current task
+    asyncio._set_running_loop(None)
+    try:
+        yield
+    finally:
+        asyncio._set_running_loop(other)
+        if task is not None:
+            asyncio._enter_task(other, task)
 
 
 _UNDEAD: list[asyncio.Task[Any]] = []
