@@ -58,7 +58,7 @@ def watch_network(run: RunDirectory, interval: float, out: Output) -> None:
             columns, rows = status_rows(look.statuses)
             paces = pace.of(look.statuses)
             rows = [[*row, paces.get(row[0], "-")] for row in rows]
-            screen.show([*columns, "blocks/s"], rows, above=[f"network {run.name}"], below=look.notes)
+            screen.show([*columns, "blocks/s"], rows, above=[f"network {run.name}"], below=look.notes, optional="rpc")
             look.judge()
             time.sleep(interval)
 

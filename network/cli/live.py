@@ -27,14 +27,18 @@ class Screen:
         note: str = "",
         above: Sequence[str] = (),
         below: Sequence[str] = (),
+        optional: str = "",
     ) -> None:
-        """Show a table with lines above and below it. ``note``: a text after the last row."""
+        """Show a table with lines above and below it. ``note``: a text after the last row.
+
+        ``optional``: a column that a narrow terminal does not get.
+        """
         if self._replace is None:
             self._out.table(columns, rows, note)
             self._out.lines(below)
         else:
             after = map(styled, [note, *below] if note else below)
-            self._replace([*map(styled, above), TerminalTable(columns, rows), *after])
+            self._replace([*map(styled, above), TerminalTable(columns, rows, optional=optional), *after])
 
 
 @contextmanager

@@ -29,8 +29,14 @@ def plain_table(columns: Sequence[str], rows: Sequence[Sequence[str]], note: str
 class TerminalTable:
     """A table that rich prints, in colour and for the width that the terminal has at that moment."""
 
-    def __init__(self, columns: Sequence[str], rows: Sequence[Sequence[str]], wrap_text: bool = False) -> None:
-        """``wrap_text``: the last column has sentences, which the terminal may wrap."""
+    def __init__(
+        self, columns: Sequence[str], rows: Sequence[Sequence[str]], wrap_text: bool = False, optional: str = ""
+    ) -> None:
+        """``wrap_text``: the last column has sentences, which the terminal may wrap.
+
+        ``optional``: a column to leave out if the table is too wide.
+        """
+        self._optional = columns.index(optional) if optional else None
         self._cells = [[visible(cell) for cell in row] for row in (columns, *rows)]
         self._wrap_text = wrap_text
 
@@ -42,7 +48,7 @@ class TerminalTable:
         texts = [[Text(cell, "bold") for cell in header]]
         texts += [[Text(cell, _CELL_STYLES.get(cell, "")) for cell in row] for row in rows]
         widths = [max(row[column].cell_len for row in texts) for column in range(len(header))]
-        gap, parts = (_GAP, [range(len(header))]) if self._wrap_text else _fit(widths, options.max_width)
+        gap, parts = self._fit(widths, options.max_width)
         for number, part in enumerate(parts):
             if number:
                 yield Text()
@@ -53,15 +59,22 @@ class TerminalTable:
                 line.rstrip()
                 yield line
 
+    def _fit(self, widths: Sequence[int], room: int) -> tuple[int, list[list[int]]]:
+        """The gap between columns, and the columns of each part of the table. All parts begin with the first column."""
 
-def _fit(widths: Sequence[int], room: int) -> tuple[int, Sequence[Sequence[int]]]:
-    """The gap between columns, and the columns of each part of the table. All parts begin with the first column."""
-    for gap in (_GAP, 1):
-        if sum(widths) + gap * (len(widths) - 1) <= room:
-            return gap, [range(len(widths))]
-    parts = [[0]]
-    for column in range(1, len(widths)):
-        if len(parts[-1]) > 1 and sum(widths[other] + _GAP for other in parts[-1]) + widths[column] > room:
-            parts.append([0])
-        parts[-1].append(column)
-    return _GAP, parts
+        def fits(part: list[int], gap: int) -> bool:
+            return sum(widths[column] + gap for column in part) - gap <= room
+
+        all_columns = list(range(len(widths)))
+        if self._wrap_text or fits(all_columns, _GAP):
+            return _GAP, [all_columns]
+        if fits(all_columns, 1):
+            return 1, [all_columns]
+        parts = [[0]]
+        for column in all_columns[1:]:
+            if column == self._optional:
+                continue
+            if len(parts[-1]) > 1 and not fits([*parts[-1], column], _GAP):
+                parts.append([0])
+            parts[-1].append(column)
+        return _GAP, parts

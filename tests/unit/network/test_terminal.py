@@ -148,6 +148,22 @@ def test_no_terminal_is_so_narrow_that_it_cuts_a_value(width, live):
     assert [value for value in row if value not in shown] == []
 
 
+@pytest.mark.parametrize(("width", "has_urls"), [(80, False), (100, True)])
+def test_a_watched_status_has_one_line_for_each_node(make_run, width, has_urls):
+    program = f"""
+import time
+from evmesh.network.__main__ import run
+def interrupt(seconds):
+    raise KeyboardInterrupt
+time.sleep = interrupt
+run(["status", "--watch", "--network", "{make_run("watched").name}"])
+"""
+    shown, _ = on_a_terminal(program, width=width)
+    header = next(line for line in shown.splitlines() if "role" in line)
+    assert "blocks/s" in header
+    assert ("http://" in shown) == has_urls
+
+
 def test_a_long_text_stays_in_its_row():
     text = "linux on x86_64; nodes are forks of one process"
     lines = table_on_a_terminal(30, ["", "check", "detail"], ["✔", "platform", text], wrap_text=True)
