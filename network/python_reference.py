@@ -77,7 +77,7 @@ supports `nodes`, `consensus`, `block_time`, `slots_per_epoch`, `hardfork`, `dev
 {defaults}. With `pos` a block takes a
 second; with `dev=True` each transaction also gets one at once. `keep=True` keeps the run directory.
 
-The block also works inside a running event loop, as in a notebook. That loop waits while a method runs.
+`with Network()` also works inside a running event loop, as in a notebook. Each method blocks that loop.
 
 `async with Network() as net` has the same methods as coroutines, and `await net.rpc("n0", "eth_chainId")`:
 

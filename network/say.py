@@ -20,7 +20,7 @@ _IN_ASCII: Final = dict(zip("✔✘…·—→◀└├─│⋮", "+x~--><`+-|:
 
 
 def open_closed_streams() -> None:
-    """Discard the output to streams that the caller has closed (``>&-``). Else the next file would get their number."""
+    """Open /dev/null for each closed standard stream (``>&-``), so that no other file gets its descriptor."""
     for name, mode in (("stdin", "r"), ("stdout", "w"), ("stderr", "w")):
         if getattr(sys, name) is None:
             descriptor = os.open(os.devnull, os.O_RDWR)
@@ -29,7 +29,7 @@ def open_closed_streams() -> None:
 
 
 def replace_missing_characters(*streams: TextIO) -> None:
-    """Let streams print all text, also if their encoding is not UTF-8: symbols in ASCII, other characters escaped."""
+    """Make the streams replace characters that their encoding lacks: evmesh's symbols by ASCII, others by escapes."""
     codecs.register_error("evmesh", _replacement)
     for stream in streams:
         if isinstance(stream, io.TextIOWrapper):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import sys
 import threading
 from contextlib import suppress
 from dataclasses import replace
@@ -23,6 +24,7 @@ from evmesh.network.genesis import FACTORY
 from evmesh.network.manifest import Manifest, NodeManifest
 from evmesh.network.manifest_values import READERS, read_value
 from evmesh.network.provision import begin, funded_accounts
+from evmesh.network.say import say
 from evmesh.node.primitives.hexadecimal import to_data
 
 _OTHER_PORT: Final = "choose another with --port, or let the system choose with --port 0"
@@ -67,9 +69,9 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
             state_file.save(clients[0], target)
         except (Failure, OSError, KeyboardInterrupt) as error:
             keep_files = True
-            loud = Output()  # also with --quiet: else the user would not know that the file is old
-            loud.progress(f"warning: the state could not be written to {target}: {str(error) or 'interrupted'}")
-            loud.progress(f"the network's files are kept; continue with: evmesh up --resume --name {directory.name}")
+            # not out.progress, which --quiet turns off: the user must learn that the file is old
+            say(f"warning: the state could not be written to {target}: {str(error) or 'interrupted'}", sys.stderr)
+            say(f"the network's files are kept; continue with: evmesh up --resume --name {directory.name}", sys.stderr)
 
     def clean_up() -> None:
         if not directory.running() and not keep_files:

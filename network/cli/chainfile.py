@@ -20,7 +20,7 @@ from evmesh.network.chain_file import Imported, export_blocks, import_blocks, re
 from evmesh.network.cli.group import json_option
 from evmesh.network.cli.output import Output
 from evmesh.network.cli.progress import Progress, progress
-from evmesh.network.failures import BadInput, Busy, Failure
+from evmesh.network.failures import BadInput, Busy, Failure, system_error_in_words
 from evmesh.network.foreign_genesis import as_mined, read_foreign, signers_of
 from evmesh.network.user_files import writing
 from evmesh.node.chain.chain import Chain, WrongGenesis
@@ -250,4 +250,4 @@ def _translated() -> Iterator[None]:
     except (DatabaseError, CorruptDatabase) as error:
         raise Failure(str(error)) from None
     except OSError as error:
-        raise Failure(f"{error.filename or 'file'}: {error.strerror or error}") from None
+        raise Failure(system_error_in_words(error)) from None

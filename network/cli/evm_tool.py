@@ -14,6 +14,7 @@ import click
 
 from evmesh.network.cli.evm_run import run
 from evmesh.network.cli.evm_vectors import GethCommand, blocktest, parts_of_steps, statetest, step_options
+from evmesh.network.failures import system_error_in_words
 from evmesh.network.say import say_json
 from evmesh.network.vectors.allocations import read_alloc
 from evmesh.network.vectors.fields import FieldError, FixtureError, mapping, member, number, parse_json
@@ -111,7 +112,7 @@ def t8n(
     except FixtureError as error:
         raise TransitionError(EXIT_IO, str(error)) from None
     except OSError as error:
-        raise TransitionError(EXIT_IO, f"{error.filename}: {error.strerror}") from None
+        raise TransitionError(EXIT_IO, system_error_in_words(error)) from None
 
 
 def _read_input(alloc_name: str, env_name: str, txs_name: str, fork: str, chain_id: int) -> TransitionInput:

@@ -31,7 +31,7 @@ class Screen:
     ) -> None:
         """Show a table with lines above and below it. ``note``: a text after the last row.
 
-        ``optional``: a column that a narrow terminal does not get.
+        ``optional``: a column to leave out if the terminal is too narrow.
         """
         if self._replace is None:
             self._out.table(columns, rows, note)

@@ -110,7 +110,7 @@ def is_terminal(stream: TextIO) -> bool:
 
 
 def _print_rich(table: TerminalTable, note: str) -> None:
-    # not at the top: it takes longer than most commands, and only a terminal needs it
+    # not at the top: rich takes longer to load than most commands take, and only a terminal needs it
     from rich.console import Console
 
     console = Console(highlight=False, soft_wrap=True)  # the terminal wraps, so that copied values have no line breaks

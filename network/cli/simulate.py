@@ -16,7 +16,7 @@ from evmesh.network.cli.group import json_option
 from evmesh.network.cli.output import Output
 from evmesh.network.cli.progress import progress
 from evmesh.network.cli.setting_options import setting_options
-from evmesh.network.failures import EXIT_DISAGREEMENT, EXIT_FAILURE, BadInput
+from evmesh.network.failures import EXIT_DISAGREEMENT, EXIT_FAILURE, BadInput, system_error_in_words
 from evmesh.network.faults.vocabulary import Plan, read_plan
 from evmesh.network.remote.reader import StateReader
 from evmesh.network.simulator.choosing import chosen_scenario
@@ -204,7 +204,7 @@ def _file_errors() -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        raise BadInput(f"{error.filename}: {error.strerror}") from None
+        raise BadInput(system_error_in_words(error)) from None
 
 
 @contextmanager

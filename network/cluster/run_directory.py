@@ -334,7 +334,7 @@ def all_runs() -> list[RunDirectory]:
 
 
 def _is_network(folder: Path) -> bool:
-    """False also for a folder that this user may not enter, such as that of a network started with sudo."""
+    """Whether the folder holds a network. False if this user may not enter it, as after ``sudo evmesh up``."""
     return os.path.isfile(folder / "network.json")  # Path.is_file would raise
 
 
@@ -414,7 +414,7 @@ def latest() -> RunDirectory | None:
 def find(name: str | None, must_run: bool = True) -> RunDirectory:
     """The network for a command: by name, else the latest one that runs. Raises BadInput or Failure.
 
-    Without ``must_run`` it is the latest network also if none runs, or if no user has stopped that network.
+    Without ``must_run`` it can be one that does not run. But one that a user has stopped gives way to running ones.
     """
     if name is not None:
         run = RunDirectory(state_home() / check_name(name))
@@ -425,7 +425,9 @@ def find(name: str | None, must_run: bool = True) -> RunDirectory:
             raise Failure(f"network {name} is not running", f"start it again with: evmesh up --resume --name {name}")
         return run
     last = latest()
-    if last is not None and (last.running() or not (must_run or last.stop_file().exists())):
+    if last is not None and not must_run and not last.stop_file().exists():
+        return last  # also if all its nodes were killed, so that restart finds them
+    if last is not None and last.running():
         return last
     running = [run for run in all_runs() if run.running()]
     if len(running) == 1:

@@ -274,7 +274,7 @@ class VirtualTimeLoop(asyncio.BaseEventLoop):
 
         self._halt, self._halt_ns = halt, until_ns
         try:
-            with _other_loop_set_aside(self):
+            with _other_loop_suspended(self):
                 self.run_forever()
         finally:
             self._halt = self._halt_ns = None
@@ -322,8 +322,8 @@ class VirtualTimeLoop(asyncio.BaseEventLoop):
 
 
 @contextlib.contextmanager
-def _other_loop_set_aside(loop: asyncio.AbstractEventLoop) -> Iterator[None]:
-    """Let ``loop`` run although the caller is in another one, as in a notebook or an async test. That one waits."""
+def _other_loop_suspended(loop: asyncio.AbstractEventLoop) -> Iterator[None]:
+    """Suspend the caller's event loop, such as a notebook's, because asyncio lets only one run in a thread."""
     other = asyncio._get_running_loop()
     if other in (None, loop):
         yield

@@ -16,7 +16,7 @@ VARIABLE: Final = "EVMESH_CACHE_DIR"
 
 
 def home_folder() -> Path:
-    """The user's home. A user of a container may have none; then it is the root folder, as in Docker."""
+    """The user's home. For a user without one it is ``/``, as in Docker."""
     try:
         return Path.home()
     except RuntimeError:
