@@ -148,7 +148,10 @@ def _cause(reports: Reports, name: str, viewers: Sequence[str]) -> Cause:
         if spoiled := reports.spoils(ahead, name):
             return cause(f"{behind}: has a bad link from {ahead}: {spoiled}", spoiled, "evmesh heal")
         return cause(behind)
-    why = "no known fault: its vote may arrive later, or it voted in another round"
+    if report.consensus.get("voting") is False and report.consensus.get("validator"):  # a user deleted its database
+        why = "not voting: its consensus log is new, so it does not know what it has signed"
+    else:
+        why = "no known fault: its vote may arrive later, or it voted in another round"
     return cause(why, remedy=f"evmesh logs {name}")
 
 

@@ -120,6 +120,7 @@ def test_a_node_that_is_not_there(state, board, why, next_step):
         (on("clock-offset", "n3", offset_ms=9), {}, "its clock is wrong"),
         (Board(), {"watchOnly": "the log is damaged"}, "not voting: the log is damaged"),
         (on("lost-disk", "n3"), {"voting": False, "height": 6, "refusedDecision": "0xb10c"}, "block #6 invalid"),
+        (Board(), {"voting": False, "validator": ADDRESS["n3"]}, "not voting: its consensus log is new"),
         (Board(), {"syncing": {"from": 1, "to": 5}}, "catching up"),
     ],
 )
