@@ -39,7 +39,7 @@ from evmesh.node.runtime.http_client import HttpClient
 from evmesh.node.runtime.platform import allocator
 from evmesh.node.runtime.runtime import Runtime, system_runtime
 from evmesh.node.storage.append_file import DiskFile
-from evmesh.node.storage.database import DatabaseLocked
+from evmesh.node.storage.database import DatabaseCorrupt, DatabaseLocked
 from evmesh.node.storage.lmdb_database import LmdbDatabase
 from evmesh.node.telemetry.logs import LEVELS, Log
 from evmesh.node.version import VERSION
@@ -238,6 +238,9 @@ def _carry_on(make: Callable[[], Service], runtime: Runtime, log: Log) -> int:
         return _refused(str(error), UNUSABLE)
     except DatabaseLocked as error:
         return _refused(str(error), BUSY)
+    except DatabaseCorrupt as error:
+        advice = f"Restore {error.filename} from a copy. Or delete it: a node with peers gets the chain from them"
+        return _refused(f"{error.strerror}. {advice}", FAILED)
     except CorruptDatabase as error:
         return _refused(str(error), FAILED)
     except OSError as error:  # errors of the database, too
@@ -294,6 +297,8 @@ async def _serve(make: Callable[[], Service], runtime: Runtime, log: Log) -> int
             failed.result()
         log.info("stopping")
         return OK
+    except DatabaseCorrupt:
+        raise  # not a bug: the user needs advice and no traceback
     except Exception as error:
         log.error("the node has failed and stops", error=type(error).__name__, why=str(error))
         sys.excepthook(type(error), error, error.__traceback__)

@@ -90,6 +90,7 @@ def deploy(
         raise BadInput(f"{label!r} is not a valid contract name", "choose one with --as")
     amount = parse_amount(value)
     desk = Desk(**desk_options)
+    desk.run.contracts()  # if the file is unreadable, fail now and not after the transaction
     if contract.place is not None:
         desk.run.add_artifacts(contract.place)
     with out.growing_line(beside=True) as add:

@@ -12,7 +12,7 @@ from evmesh.network.cli.output import Output, seconds, with_tilde
 from evmesh.network.cluster import companion, leftovers, run_directory
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.cluster.supervisor import Supervisor
-from evmesh.network.failures import BadInput, Disagreement
+from evmesh.network.failures import BadInput, Disagreement, Failure
 
 
 @click.command(
@@ -85,7 +85,11 @@ def ls(as_json: bool) -> None:
     rows, documents = [], []
     last = run_directory.latest()
     for run in run_directory.all_runs():
-        network = run.network()
+        try:
+            network = run.network()
+        except Failure as failure:
+            out.progress(f"warning: {failure.sentence}; {failure.hint}")
+            continue
         running = run.running()
         age = max(0, time.time_ns() // 1_000_000 - network.created_ms) // 1000
         state = "stopped" if not running else "running" if len(running) == len(network.nodes) else "partly running"

@@ -94,5 +94,5 @@ def stop_twin(run: RunDirectory, node: str) -> bool:
 
 def twins(run: RunDirectory) -> list[ProcessRecord]:
     """All running twins."""
-    found = (twin_record(run, name) for name in run.node_names())
+    found = (twin_record(run, name) for name in run.records())
     return [record for record in found if record is not None]

@@ -15,11 +15,11 @@ from evmesh.network.cluster.run_directory import RunDirectory
 
 def left_by(run: RunDirectory) -> dict[str, ProcessRecord]:
     """The remaining processes of a network, by name. Empty while a node runs or starts."""
-    records = [run.record(node) for node in run.node_names()]
-    if not any(records) or any(record is not None and record.alive for record in records):
+    records = run.records()
+    if not records or any(record.alive for record in records.values()):
         return {}
     found = {name: record for name in companion.COMPANIONS if (record := companion.record_of(run, name)) is not None}
-    twins = {f"{node}-twin": byzantine.twin_record(run, node) for node in run.node_names()}
+    twins = {f"{node}-twin": byzantine.twin_record(run, node) for node in records}
     return found | {name: record for name, record in twins.items() if record is not None}
 
 

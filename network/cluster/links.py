@@ -16,7 +16,7 @@ from typing import Final
 
 from evmesh.network.cluster import ports
 from evmesh.network.cluster.process import write_json
-from evmesh.network.failures import Failure
+from evmesh.network.cluster.run_directory import unusable
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.runtime.platform import limits
 
@@ -63,7 +63,7 @@ class Wiring:
         except FileNotFoundError:
             return None
         except (OSError, ValueError, TypeError, KeyError, AttributeError) as error:
-            raise Failure(f"{path} cannot be used: {error}", f"remove it with: rm -r {directory}") from None
+            raise unusable(path, error) from None
 
 
 def choose(host: str, listening: Mapping[str, int], taken: Sequence[int] = ()) -> Wiring | None:

@@ -47,7 +47,7 @@ from evmesh.network.failures import BadInput, Busy, Failure
 from evmesh.network.faults.kinds import BUG_FILE
 from evmesh.network.interrupts import BeforeTermination
 from evmesh.node.primitives.frozen import frozen
-from evmesh.node.runtime.platform.cache_folder import home_folder
+from evmesh.node.runtime.platform.cache_folder import base_folder
 from evmesh.node.storage.lmdb_locks import release_locks
 
 FORMAT: Final = 1
@@ -210,7 +210,7 @@ class RunDirectory:
             if content.get("format") != FORMAT:
                 raise Failure(
                     f"{path} has format {content.get('format')!r}, this version supports {FORMAT}",
-                    f"remove the directory and start again: rm -r {self.path}",
+                    f"use the version of evmesh that made it, or {_deletion(self.path)}",
                 )
             nodes = tuple(
                 NodeEntry(**(entry | {"more_validators": tuple(entry.get("more_validators", ()))}))
@@ -218,7 +218,7 @@ class RunDirectory:
             )
             return NetworkFile(nodes=nodes, **content)
         except (OSError, ValueError, TypeError, KeyError, AttributeError) as error:
-            raise Failure(f"{path} cannot be used: {error}", f"remove it with: rm -r {self.path}") from None
+            raise unusable(path, error) from None
 
     def write_network(self, network: NetworkFile) -> None:
         """Write ``network.json``."""
@@ -234,8 +234,19 @@ class RunDirectory:
 
     def running(self) -> dict[str, ProcessRecord]:
         """The running processes by node."""
-        records = {node: self.record(node) for node in self.node_names()}
-        return {node: record for node, record in records.items() if record is not None and record.alive}
+        return {node: record for node, record in self.records().items() if record.alive}
+
+    def records(self) -> dict[str, ProcessRecord]:
+        """The last process of each node that has had one.
+
+        It goes by the folders, so that users can stop a network whose ``network.json`` is unreadable.
+        """
+        try:
+            nodes = [name for name in os.listdir(self.path) if re.fullmatch(r"n[0-9]+", name)]
+        except OSError:
+            return {}
+        nodes.sort(key=lambda node: int(node[1:]))
+        return {node: record for node in nodes if (record := self.record(node)) is not None}
 
     def node_names(self) -> list[str]:
         """All nodes in order. Empty if the directory is incomplete."""
@@ -259,7 +270,8 @@ class RunDirectory:
         except FileNotFoundError:
             return {}
         except (OSError, ValueError) as error:
-            raise Failure(f"{self.contracts_file} cannot be read: {error}") from None
+            hint = f"repair it, or forget the contracts' names (they stay on the chain): rm {self.contracts_file}"
+            raise Failure(f"{self.contracts_file} cannot be read: {error}", hint) from None
         return content if isinstance(content, dict) else {}
 
     def artifact_places(self) -> list[Path]:
@@ -305,6 +317,15 @@ class RunDirectory:
                     raise
 
 
+def unusable(file: Path, error: Exception) -> Failure:
+    """The error for a file of a run directory that the network cannot do without."""
+    return Failure(f"{file} cannot be used: {error}", f"restore it from a copy, or {_deletion(file.parent)}")
+
+
+def _deletion(directory: Path) -> str:
+    return f"delete the network and its chain: evmesh down {directory.name} --remove"
+
+
 def moved_config(text: str, http_port: int, p2p_port: int, bootnodes: Iterable[str]) -> str:
     """A copied node.toml with other ports and peers.
 
@@ -319,9 +340,7 @@ def moved_config(text: str, http_port: int, p2p_port: int, bootnodes: Iterable[s
 
 def state_home() -> Path:
     """The folder of all run directories (XDG Base Directory Specification)."""
-    home = os.environ.get("XDG_STATE_HOME", "")
-    base = Path(home) if home.startswith("/") else home_folder() / ".local" / "state"  # ignore relative paths
-    return base / "evmesh"
+    return base_folder("XDG_STATE_HOME", ".local/state") / "evmesh"
 
 
 def all_runs() -> list[RunDirectory]:

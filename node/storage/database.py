@@ -28,7 +28,7 @@ class DatabaseLocked(DatabaseError):
 
 
 class DatabaseCorrupt(DatabaseError):
-    """The files are not a database, or parts of them are missing."""
+    """The files are not a database, or parts of them are missing. ``filename``: the file with the data."""
 
 
 class Batch:

@@ -365,5 +365,5 @@ def _database_error(error: lmdb.Error, path: Path, wanted: int = 0) -> DatabaseE
         return DatabaseFull(code or errno.ENOSPC, f"no room on the disk: {error}", str(path))
     corrupt = (lmdb.CorruptedError, lmdb.InvalidError, lmdb.PageNotFoundError, lmdb.PanicError)
     if isinstance(error, (*corrupt, lmdb.VersionMismatchError)):
-        return DatabaseCorrupt(errno.EILSEQ, f"the database is damaged: {error}", str(path))
+        return DatabaseCorrupt(errno.EILSEQ, f"the database is damaged: {error}", str(path / lmdb_pages.DATA_FILE))
     return DatabaseError(code or errno.EIO, str(error), str(path))

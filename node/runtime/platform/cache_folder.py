@@ -23,13 +23,18 @@ def home_folder() -> Path:
         return Path("/")
 
 
+def base_folder(variable: str, in_home: str) -> Path:
+    """The folder that an XDG variable names, or else ``in_home``. The specification says to ignore relative paths."""
+    chosen = Path(os.environ.get(variable, ""))
+    return chosen if chosen.is_absolute() else home_folder() / in_home
+
+
 def cache_folder(part: str) -> Path:
     """The folder ``part`` in EVMESH_CACHE_DIR, or else in the user's cache."""
     chosen = os.environ.get(VARIABLE)
     if chosen:
         return Path(chosen) / part
-    home = os.environ.get("XDG_CACHE_HOME")
-    return (Path(home) if home else home_folder() / ".cache") / "evmesh" / part
+    return base_folder("XDG_CACHE_HOME", ".cache") / "evmesh" / part
 
 
 def is_ours_alone(path: Path) -> bool:

@@ -183,3 +183,11 @@ def test_a_network_that_root_has_started_does_not_block_the_others(make_run, sta
         patched.setattr(os, "stat", stat_as_user)
         assert [run.name for run in run_directory.all_runs()] == ["mine"]
         assert run_directory.latest() is None
+
+
+def test_the_network_of_a_later_version_is_worth_keeping(make_run):
+    run = make_run(nodes=2)
+    (run.path / "network.json").write_text('{"format": 2}')
+    with pytest.raises(Failure, match="has format 2") as caught:
+        run.network()
+    assert caught.value.hint.startswith("use the version of evmesh that made it")

@@ -123,6 +123,8 @@ def test_the_cache_is_where_the_user_says(monkeypatch: pytest.MonkeyPatch, tmp_p
     monkeypatch.delenv(cache_folder.VARIABLE)
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "xdg"))
     assert object_file.cache_directory() == tmp_path / "xdg" / "evmesh" / "native"
+    monkeypatch.setenv("XDG_CACHE_HOME", "~/.cache")  # from a file of variables that no shell has expanded
+    assert object_file.cache_directory() == Path.home() / ".cache" / "evmesh" / "native"
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="no locks of POSIX")
