@@ -206,7 +206,7 @@ class RunDirectory:
         """Read ``network.json``. Raises Failure if that is not possible."""
         path = self.path / "network.json"
         try:
-            content = json.loads(path.read_text("utf-8"))
+            content = json.loads(path.read_bytes())
             if content.get("format") != FORMAT:
                 raise Failure(
                     f"{path} has format {content.get('format')!r}, this version supports {FORMAT}",
@@ -266,7 +266,7 @@ class RunDirectory:
     def contracts(self) -> dict[str, dict[str, Any]]:
         """The deployed contracts: name -> {address, abi}, and others if they are known (add_contract)."""
         try:
-            content = json.loads(self.contracts_file.read_text("utf-8"))
+            content = json.loads(self.contracts_file.read_bytes())
         except FileNotFoundError:
             return {}
         except (OSError, ValueError) as error:

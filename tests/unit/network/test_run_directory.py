@@ -191,3 +191,12 @@ def test_the_network_of_a_later_version_is_worth_keeping(make_run):
     with pytest.raises(Failure, match="has format 2") as caught:
         run.network()
     assert caught.value.hint.startswith("use the version of evmesh that made it")
+
+
+def test_files_open_after_an_editor_has_saved_them_with_a_byte_order_mark(make_run):
+    run = make_run()
+    run.add_contract("Counter", "0x" + "11" * 20, [])
+    before = run.network(), run.contracts()
+    for file in (run.path / "network.json", run.contracts_file):
+        file.write_text(file.read_text("utf-8"), "utf-8-sig", newline="\r\n")
+    assert (run.network(), run.contracts()) == before
