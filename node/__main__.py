@@ -239,8 +239,8 @@ def _carry_on(make: Callable[[], Service], runtime: Runtime, log: Log) -> int:
     except DatabaseLocked as error:
         return _refused(str(error), BUSY)
     except DatabaseCorrupt as error:
-        advice = f"Restore {error.filename} from a copy. Or delete it: a node with peers gets the chain from them"
-        return _refused(f"{error.strerror}. {advice}", FAILED)
+        advice = "Or delete it if other nodes have the chain, and this node gets it from them"
+        return _refused(f"{error.strerror}. Restore {error.filename} from a copy. {advice}", FAILED)
     except CorruptDatabase as error:
         return _refused(str(error), FAILED)
     except OSError as error:  # errors of the database, too
