@@ -148,7 +148,8 @@ def _cause(reports: Reports, name: str, viewers: Sequence[str]) -> Cause:
         if spoiled := reports.spoils(ahead, name):
             return cause(f"{behind}: has a bad link from {ahead}: {spoiled}", spoiled, "evmesh heal")
         return cause(behind)
-    if report.consensus.get("voting") is False and report.consensus.get("validator"):  # a user deleted its database
+    # Checked last: every log is new when a network starts, and then a bad link is the better explanation.
+    if report.consensus.get("voting") is False and report.consensus.get("validator"):
         why = "not voting: its consensus log is new, so it does not know what it has signed"
     else:
         why = "no known fault: its vote may arrive later, or it voted in another round"

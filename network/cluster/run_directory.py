@@ -210,7 +210,7 @@ class RunDirectory:
             if content.get("format") != FORMAT:
                 raise Failure(
                     f"{path} has format {content.get('format')!r}, this version supports {FORMAT}",
-                    f"use the version of evmesh that made it, or {_deletion(self.path)}",
+                    f"use the version of evmesh that made it, or {_how_to_delete(self.path)}",
                 )
             nodes = tuple(
                 NodeEntry(**(entry | {"more_validators": tuple(entry.get("more_validators", ()))}))
@@ -237,9 +237,9 @@ class RunDirectory:
         return {node: record for node, record in self.records().items() if record.alive}
 
     def records(self) -> dict[str, ProcessRecord]:
-        """The last process of each node that has had one.
+        """The last process of each node, whether it runs or not. Leaves out nodes that never started.
 
-        It goes by the folders, so that users can stop a network whose ``network.json`` is unreadable.
+        The names come from the nodes' folders, so that users can stop a network whose ``network.json`` is unreadable.
         """
         try:
             nodes = [name for name in os.listdir(self.path) if re.fullmatch(r"n[0-9]+", name)]
@@ -270,7 +270,7 @@ class RunDirectory:
         except FileNotFoundError:
             return {}
         except (OSError, ValueError) as error:
-            hint = f"repair it, or forget the contracts' names (they stay on the chain): rm {self.contracts_file}"
+            hint = f"repair it, or delete it (the contracts lose only their names and ABIs): rm {self.contracts_file}"
             raise Failure(f"{self.contracts_file} cannot be read: {error}", hint) from None
         return content if isinstance(content, dict) else {}
 
@@ -318,11 +318,11 @@ class RunDirectory:
 
 
 def unusable(file: Path, error: Exception) -> Failure:
-    """The error for a file of a run directory that the network cannot do without."""
-    return Failure(f"{file} cannot be used: {error}", f"restore it from a copy, or {_deletion(file.parent)}")
+    """The error for an unreadable file that a network needs. The file is directly in its run directory."""
+    return Failure(f"{file} cannot be used: {error}", f"restore it from a copy, or {_how_to_delete(file.parent)}")
 
 
-def _deletion(directory: Path) -> str:
+def _how_to_delete(directory: Path) -> str:
     return f"delete the network and its chain: evmesh down {directory.name} --remove"
 
 
@@ -433,7 +433,8 @@ def latest() -> RunDirectory | None:
 def find(name: str | None, must_run: bool = True) -> RunDirectory:
     """The network for a command: by name, else the latest one that runs. Raises BadInput or Failure.
 
-    Without ``must_run`` it can be one that does not run. But one that a user has stopped gives way to running ones.
+    Without ``must_run`` it also returns a network that does not run. If a user has stopped the latest network, it
+    prefers a running one.
     """
     if name is not None:
         run = RunDirectory(state_home() / check_name(name))

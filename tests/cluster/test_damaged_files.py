@@ -1,4 +1,4 @@
-"""A network's files are damaged, or come from a later version: its processes can be stopped, and the advice works."""
+"""Users can stop a network with damaged files, and the errors' advice repairs it."""
 
 import json
 import os
@@ -9,7 +9,7 @@ from evmesh.network.cluster.readiness import wait_height
 from evmesh.network.cluster.run_directory import RunDirectory
 
 
-def test_down_stops_a_network_whose_description_is_unreadable(shell):
+def test_down_stops_a_network_whose_network_file_is_unreadable(shell):
     shell.up("--name", "whole", "--nodes", "1").close()
     with closing(shell.up("--name", "hurt", "--nodes", "2")) as hurt:
         processes = RunDirectory(hurt.run_dir).running().values()

@@ -185,7 +185,7 @@ def test_a_network_that_root_has_started_does_not_block_the_others(make_run, sta
         assert run_directory.latest() is None
 
 
-def test_the_network_of_a_later_version_is_worth_keeping(make_run):
+def test_an_unknown_format_advises_the_version_that_wrote_it(make_run):
     run = make_run(nodes=2)
     (run.path / "network.json").write_text('{"format": 2}')
     with pytest.raises(Failure, match="has format 2") as caught:
