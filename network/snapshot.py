@@ -224,7 +224,10 @@ def _extract(archive: tarfile.TarFile, run: RunDirectory, source: Path) -> None:
 
 def _settle(run: RunDirectory, port: int | None, p2p_port: int | None) -> None:
     """Set the new name and ports in network.json, links.json and all node.toml files."""
-    network = run.network()
+    try:
+        network = run.network()
+    except Failure as failure:  # its hint is about a stored network, and a failed load leaves none
+        raise Failure(failure.sentence, "save the snapshot again, or load it with the version that saved it") from None
     names = [node.name for node in network.nodes]
     if names != [f"n{index}" for index in range(len(names))] or any(
         not run.config_file(name).exists() for name in names

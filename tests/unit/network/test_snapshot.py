@@ -133,6 +133,7 @@ def test_other_files_are_refused(tmp_path, content, words):
         file.write_bytes(content)
     else:
         archive(file, content)
-    with pytest.raises(Exception, match=words):
+    with pytest.raises(Exception, match=words) as caught:
         snapshot.load(file, None, 0, 0)
+    assert "evmesh down" not in caught.value.hint  # there is no network to delete
     assert run_directory.all_runs() == []
