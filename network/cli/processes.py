@@ -17,8 +17,9 @@ from evmesh.network.cluster import fault_hands, fault_words
 from evmesh.network.cluster.catching_up import highest_head, wait_caught_up
 from evmesh.network.cluster.observer import running_clients
 from evmesh.network.cluster.process import ProcessRecord
+from evmesh.network.cluster.readiness import startup_failure
 from evmesh.network.cluster.run_directory import RunDirectory
-from evmesh.network.cluster.turns import changing_node
+from evmesh.network.cluster.turns import changing_node, has_ended
 from evmesh.network.failures import BadInput, nearest
 from evmesh.node.config import SYNC_MODES
 
@@ -45,8 +46,8 @@ def kill(run: RunDirectory, out: Output, node: str, term: bool, after_effects: i
         fault_hands.kill_between_effects(run, node, after_effects)
         how, name = f"will be killed after {after_effects} effects", "SIGKILL"
     elif term:
+        fault_hands.note(run, fault_words.action("crash", (node,)))  # first, so that its end is no surprise
         fault_hands.stop(run, node)
-        fault_hands.note(run, fault_words.action("crash", (node,)))
         how, name = "stopped", "SIGTERM"
     else:
         fault_hands.kill(run, node)
@@ -143,12 +144,17 @@ def restart(
     head = highest or 0
     if head > first:
         with progress(f"{node} catches up", head, out.as_json) as bar:
-            wait_caught_up(client, others, first, head, timeout, bar.at)
+            wait_caught_up(client, others, first, head, timeout, bar.at, lambda: _require_running(run, node))
     synced = max(0, head - first)
     took = time.monotonic() - began
     caught_up = f", caught up {synced} blocks to #{head}" if highest is not None else ""
     out.line(f"{node} runs again (pid {record.pid}){caught_up} in {seconds(took)}")
     out.document({"node": node, "pid": record.pid, "synced_blocks": synced, "head": head, "seconds": round(took, 3)})
+
+
+def _require_running(run: RunDirectory, node: str) -> None:
+    if has_ended(run, node):
+        raise startup_failure(run, node, "stopped while it was catching up")
 
 
 def _check_sync_option(run: RunDirectory, node: str, sync: str) -> None:

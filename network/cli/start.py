@@ -15,7 +15,7 @@ from evmesh.network import interrupts
 from evmesh.network.cli.banner import banner
 from evmesh.network.cli.output import Output, with_tilde
 from evmesh.network.cli.status_table import status_rows
-from evmesh.network.cluster import companion, leftovers, links, port_holders, ports, run_directory
+from evmesh.network.cluster import companion, leftovers, links, port_holders, ports, readiness, run_directory
 from evmesh.network.cluster.observer import observe
 from evmesh.network.cluster.run_directory import NetworkFile, NodeEntry, RunDirectory
 from evmesh.network.cluster.start_turn import turn_to_start
@@ -155,9 +155,11 @@ def _start_and_watch(
     # not at the top: a detached start does not need it
     from evmesh.network.call_stack import RunStacks
 
-    supervisor.watch(RunStacks(run), console)
+    crashed = supervisor.watch(RunStacks(run), console)
     supervisor.stop()  # stops the companions
     out.progress("all nodes have stopped")
+    if crashed:
+        raise readiness.startup_failure(run, crashed[0], "has ended by itself")
 
 
 def _node_json(node: NodeEntry, run: RunDirectory) -> dict[str, Any]:

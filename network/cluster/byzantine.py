@@ -74,7 +74,7 @@ def start_twin(run: RunDirectory, node: str, peers: Sequence[str] = ()) -> Proce
         for key in run.node_dir(node).glob(pattern):
             shutil.copy(key, folder)
     output, log = folder / "node.out", folder / "node.log"
-    output.unlink(missing_ok=True)
+    readiness.prepare_start(run, folder.name)
     pid = process.spawn(process.node_command(folder / "node.toml"), output, log)
     record = process.record_of(pid, http_port, p2p_port)
     record.write(folder / "process.json")

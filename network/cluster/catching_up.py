@@ -27,17 +27,19 @@ def wait_caught_up(
     head: int,
     seconds: float | None,
     report: Callable[[int], None],
+    watch: Callable[[], None] = lambda: None,
 ) -> None:
     """Wait until ``node`` has synced from block ``first`` to ``head``. ``report`` gets its height. Raises TimedOut.
 
     Without ``seconds`` it waits as long as the node gains on the ``others``. A rising head would not be enough, because
-    a ``pos`` node that is cut off makes blocks of its own.
+    a ``pos`` node that is cut off makes blocks of its own. Calls ``watch`` repeatedly, which can raise an error.
     """
     number, behind = first, head - first
     limit = STALL_SECONDS if seconds is None else seconds
 
     def arrived() -> bool:
         nonlocal number
+        watch()
         number = node.block_number()
         report(number)
         return number >= head

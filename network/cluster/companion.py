@@ -10,6 +10,7 @@ Each has a folder with its name in the run directory, with ``process.json`` and 
 
 from __future__ import annotations
 
+import contextlib
 import json
 import signal
 import time
@@ -60,7 +61,8 @@ def violation_file(run: RunDirectory) -> Path:
 
 def announce_stop(run: RunDirectory) -> None:
     """Record that a user stops the whole network, so that the end of nodes is not reported as a problem."""
-    run.stop_file().touch()
+    with contextlib.suppress(FileNotFoundError):  # evmesh anvil deletes its network
+        run.stop_file().touch()
     judge = record_of(run, COMPANION_JUDGE)
     if judge is not None:
         process.stop_all([judge], 2.0)

@@ -52,14 +52,17 @@ class ProcessRecord:
         return self.alive and processes.is_paused(self.pid)
 
     def write(self, path: Path) -> None:
-        """Write ``process.json`` atomically."""
-        write_json(path, asdict(self))
+        """Write ``process.json`` atomically. It has its own path, so that ``read`` can recognize a copy."""
+        write_json(path, asdict(self) | {"file": str(path.absolute())})
 
     @classmethod
     def read(cls, path: Path) -> ProcessRecord | None:
-        """The record, or None if there is none or it is incomplete."""
+        """The record. None if there is none, if it is incomplete, or if it was copied from another network."""
         try:
-            fields = json.loads(path.read_text("utf-8"))
+            text = path.read_text("utf-8")
+            fields = json.loads(text)
+            if "file" in fields and _is_copy(path, text, Path(fields["file"])):
+                return None
             return cls(
                 pid=int(fields["pid"]),
                 start_time=str(fields["start_time"]),
@@ -69,6 +72,14 @@ class ProcessRecord:
             )
         except (OSError, ValueError, KeyError, TypeError):
             return None
+
+
+def _is_copy(path: Path, text: str, original: Path) -> bool:
+    """Whether ``original`` is in another folder and still has this text. A folder that was moved is no copy."""
+    try:
+        return path != original and not path.parent.samefile(original.parent) and original.read_text("utf-8") == text
+    except OSError:
+        return False
 
 
 def record_of(pid: int, http_port: int, p2p_port: int) -> ProcessRecord:
@@ -143,15 +154,15 @@ def node_command(config: Path) -> list[str]:
     return own_program("evmesh.network.faults.node_program", str(config))
 
 
-def tail(path: Path, lines: int) -> list[str]:
-    """The last lines of a log file; empty if there is none."""
+def tail(path: Path, lines: int, first_byte: int = 0) -> list[str]:
+    """The last lines of a log file, from ``first_byte`` at the earliest; empty if there is none."""
     chunks: list[bytes] = []
     line_ends = 0
     try:
         with path.open("rb") as file:
             stop = file.seek(0, os.SEEK_END)
-            while stop > 0 and line_ends <= lines and len(chunks) < lines:
-                start = file.seek(max(0, stop - TAIL_BYTES_MAX))
+            while stop > first_byte and line_ends <= lines and len(chunks) < lines:
+                start = file.seek(max(first_byte, stop - TAIL_BYTES_MAX))
                 chunks.append(file.read(stop - start))
                 line_ends += chunks[-1].count(b"\n")
                 stop = start

@@ -18,6 +18,7 @@ from evmesh.node.primitives.frozen import frozen
 LOG_TAIL_LINES: Final = 15
 EXIT_SECONDS: Final = 1.0
 """How long to wait for the exit code of a node that has ended, because only ``watch`` may know it."""
+_LOG_START_FILE: Final = ".log-start"
 _POLL_SECONDS: Final = 0.01
 
 
@@ -41,6 +42,24 @@ def parse_ready(line: str) -> ReadyLine | None:
     return ReadyLine(fields["http"], fields["p2p"], fields["id"])
 
 
+def prepare_start(run: RunDirectory, node: str) -> None:
+    """Call this before a node starts, so that the ready line and the log of its previous run do not count."""
+    run.require_node_dir(node)
+    run.output_file(node).unlink(missing_ok=True)
+    log = run.log_file(node)
+    log.with_name(_LOG_START_FILE).write_text(str(log.stat().st_size if log.exists() else 0), "ascii")
+
+
+def _log_tail(run: RunDirectory, node: str) -> list[str]:
+    """The last lines that a node has logged since its start."""
+    log = run.log_file(node)
+    try:
+        first_byte = int(log.with_name(_LOG_START_FILE).read_bytes())
+    except (OSError, ValueError):
+        first_byte = 0
+    return tail(log, LOG_TAIL_LINES, first_byte)
+
+
 def read_ready(run: RunDirectory, node: str) -> ReadyLine | None:
     """The ready line that a node has printed, or None."""
     for line in tail(run.output_file(node), 50):
@@ -51,8 +70,9 @@ def read_ready(run: RunDirectory, node: str) -> ReadyLine | None:
 
 
 def startup_failure(run: RunDirectory, node: str, what: str, code: int | None = None) -> Failure:
-    """The error for a node that did not start, with the reason and the end of its log. Keeps the exit code 5."""
-    lines = tail(run.log_file(node), LOG_TAIL_LINES) + tail(run.output_file(node), 3)
+    """The error for a node that has ended, with the reason and the end of its log. Keeps the exit code 5."""
+    printed = [line for line in tail(run.output_file(node), 3) if parse_ready(line) is None]
+    lines = _log_tail(run, node) + printed
     kind = Busy if code == EXIT_BUSY else Failure
     return kind(f"{node} {what}", f"its whole log: {run.log_file(node)}", lines, node=node)
 
@@ -86,8 +106,7 @@ def wait_ready(
             return ready
         missing = [node for node in records if node not in ready]
         if limit.passed([records[node].pid for node in missing]):
-            log = run.log_file(missing[0])
-            lines = tail(log, LOG_TAIL_LINES)
+            log, lines = run.log_file(missing[0]), _log_tail(run, missing[0])
             raise TimedOut(f"{', '.join(missing)} not ready after {limit.waited:.3g} s", f"see {log}", lines)
         time.sleep(_POLL_SECONDS)
 

@@ -13,6 +13,7 @@ one.
     links/ judge/ page/     the processes for connections, checks and the page: process.json, log
     remote/                 the process that fetches another chain's state: source.json (URLs, mode 0600), facts/
     stopped                 exists if a user has stopped the whole network
+    anvil.json              the pid and start time of ``evmesh anvil``, if that command runs the network
     violation.json          the broken rule, if there is one
     .*.lock n0/lock         empty files whose locks make commands take turns
     .sender-*.node          the node that got the last transaction of an account
@@ -21,6 +22,7 @@ one.
     n0/validator.key        its validator key (mode 0600), if it has one
     n0/process.json         its pid, start time and ports
     n0/node.out node.log    its standard output and its log
+    n0/.log-start           the size of the log at the node's last start
     n0/db/                  its database, and its waiting transactions (node/pool_journal.py)
     n0/clock                the error of its clock
     n0-twin/                a second node with the same validator key, if a user has started one
@@ -168,9 +170,19 @@ class RunDirectory:
         """Where compiled contracts are."""
         return self.path / "artifacts.json"
 
+    @property
+    def anvil_file(self) -> Path:
+        """The process record of ``evmesh anvil``."""
+        return self.path / "anvil.json"
+
     def node_dir(self, node: str) -> Path:
         """The directory of a node."""
         return self.path / node
+
+    def require_node_dir(self, node: str) -> None:
+        """Raises Failure if a user has deleted the directory of a node, and with it the node's keys."""
+        if not self.node_dir(node).is_dir():
+            raise unusable(self.node_dir(node), "the folder is missing")
 
     def database_dir(self, node: str) -> Path:
         """The database of a node."""
@@ -317,7 +329,7 @@ class RunDirectory:
                     raise
 
 
-def unusable(file: Path, error: Exception) -> Failure:
+def unusable(file: Path, error: Exception | str) -> Failure:
     """The error for an unreadable file that a network needs. The file is directly in its run directory."""
     return Failure(f"{file} cannot be used: {error}", f"restore it from a copy, or {_how_to_delete(file.parent)}")
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
 from evmesh.network.cluster import byzantine, companion, links, port_holders, ports, process, readiness
@@ -17,13 +17,15 @@ from evmesh.network.cluster.fault_board import Board, change_board, read_board
 from evmesh.network.cluster.observer import clients_of
 from evmesh.network.cluster.process import ProcessRecord
 from evmesh.network.cluster.run_directory import RunDirectory
-from evmesh.network.cluster.turns import changing_node
+from evmesh.network.cluster.turns import changing_node, has_ended
 from evmesh.network.cluster.warm_server import WarmServer, exit_words
 from evmesh.network.failures import Failure
 from evmesh.network.faults.steered_clock import CLOCK_FILE
 
 STOP_SECONDS: Final = 5.0
 PEERS_SECONDS: Final = 3.0
+_KILLS: Final = ("crash", "kill-between-effects")
+"""The faults that end a node on purpose."""
 
 Report = Callable[[str], None]
 
@@ -60,7 +62,7 @@ class Supervisor:
             companion.start_remote(self.run, self._server)
             self._start_links()
             for node in wanted:
-                self.run.output_file(node.name).unlink(missing_ok=True)  # delete the old ready line
+                readiness.prepare_start(self.run, node.name)
                 self._server.start(
                     node.name,
                     self.run.config_file(node.name),
@@ -111,13 +113,28 @@ class Supervisor:
             raise
 
     def wait_connected(self) -> bool:
-        """Wait until all nodes are connected to each other. False if some are not after a time limit."""
+        """Wait until all nodes are connected to each other. False if some are not after a time limit.
+
+        If a node has ended by itself meanwhile, it stops the others and raises Failure.
+        """
         clients = clients_of(self.run.network())
         try:
-            return readiness.wait_peers(clients, len(clients) - 1, PEERS_SECONDS)
+            connected = readiness.wait_peers(clients, len(clients) - 1, PEERS_SECONDS)
         finally:
             for client in clients:
                 client.close()
+        if not connected and (crashed := self._crashed(self.run.records())):
+            self.stop()
+            raise readiness.startup_failure(self.run, crashed[0], "stopped while it was starting")
+        return connected
+
+    def _crashed(self, nodes: Iterable[str]) -> list[str]:
+        """Those of the nodes that have ended although no command stopped or killed them."""
+        ended = [name for name in nodes if has_ended(self.run, name)]
+        if companion.is_stopped(self.run):
+            return []
+        board = read_board(self.run.path)
+        return [name for name in ended if not any(board.on_node(name, kind) for kind in _KILLS)]
 
     def judge(self) -> None:
         """Start the judge, which continues to run without the supervisor."""
@@ -136,10 +153,10 @@ class Supervisor:
             self._server.detach()
             self._server = None
 
-    def watch(self, explain: Explain, console: bool = True) -> None:
+    def watch(self, explain: Explain, console: bool = True) -> list[str]:
         """Report nodes that end or start, and failed calls, until none runs. Ctrl-C raises KeyboardInterrupt.
 
-        ``console``: also report what contracts say.
+        Returns the nodes that have ended by themselves. ``console``: also report what contracts say.
         Raises Disagreement if the judge finds a broken rule.
         """
         known = {name: record.pid for name, record in self.run.running().items()}
@@ -163,8 +180,8 @@ class Supervisor:
                 if known.get(name) != pid:
                     self._report(f"{name} is running again (pid {pid})")
             known = now
-            if not now:
-                return
+            if not now and all(has_ended(self.run, name) for name in self.run.records()):
+                return self._crashed(self.run.records())
             if self._judging and not stopped and companion.record_of(self.run, companion.COMPANION_JUDGE) is None:
                 companion.check_verdict(self.run)
                 companion.start(self.run, companion.COMPANION_JUDGE)
@@ -232,7 +249,7 @@ def _spawn(run: RunDirectory, name: str) -> ProcessRecord:
     companion.start_remote(run)
     if companion.needs_link_process(run):
         companion.start(run, companion.COMPANION_LINKS)
-    run.output_file(name).unlink(missing_ok=True)
+    readiness.prepare_start(run, name)
     pid = process.spawn(byzantine.command_of(run, name), run.output_file(name), run.log_file(name))
     return _record(run, name, pid, node.http_port, node.p2p_port)
 

@@ -76,9 +76,10 @@ def _lock_copy(descriptor: int) -> None:
 def changing_node(run: RunDirectory, name: str, seconds: float | None = None) -> Iterator[None]:
     """Lock a node, so that no other command starts or restarts it. A thread that has the lock may take it again.
 
-    Raises BadInput if the node does not exist, or TimedOut if another command keeps it for ``seconds``.
+    Raises Failure if the node does not exist, or TimedOut if another command keeps it for ``seconds``.
     """
-    file = run.node_dir(run.node(name).name) / "lock"
+    file = _lock_of(run, run.node(name).name)
+    run.require_node_dir(name)
     if file in _HELD.files:
         yield
         return
@@ -88,6 +89,28 @@ def changing_node(run: RunDirectory, name: str, seconds: float | None = None) ->
             yield
         finally:
             _HELD.files.remove(file)
+
+
+def has_ended(run: RunDirectory, name: str) -> bool:
+    """Whether a node does not run, and no command is about to start it again."""
+
+    def runs() -> bool:
+        record = run.record(name)
+        return record is not None and record.alive
+
+    if runs():
+        return False
+    try:
+        with locked(_lock_of(run, name), wait=False):
+            return not runs()  # a restart may have finished since the first look
+    except BlockingIOError:
+        return False
+    except OSError:  # the network was deleted
+        return True
+
+
+def _lock_of(run: RunDirectory, name: str) -> Path:
+    return run.node_dir(name) / "lock"
 
 
 @contextlib.contextmanager

@@ -1,12 +1,18 @@
 """Users can stop a network with damaged files, and the errors' advice repairs it."""
 
 import json
+import mmap
 import os
 import re
-from contextlib import closing
+import shutil
+from contextlib import closing, suppress
 
-from evmesh.network.cluster.readiness import wait_height
+import pytest
+
+from evmesh.network.cluster.process import ProcessRecord
+from evmesh.network.cluster.readiness import wait_height, wait_until
 from evmesh.network.cluster.run_directory import RunDirectory
+from evmesh.network.failures import Failure
 
 
 def test_down_stops_a_network_whose_network_file_is_unreadable(shell):
@@ -40,6 +46,28 @@ def test_a_node_with_a_damaged_database_gets_the_chain_back(shell):
         assert torn.clients[1].block(2)["hash"] == second
 
 
+def test_a_running_node_that_finds_damage_gives_the_same_advice(shell):
+    with closing(shell.up("--name", "rotten", "--dev", "--nodes", "1", block_time=None)) as rotten:
+        run = RunDirectory(rotten.run_dir)
+        database = run.database_dir("n0") / "data.mdb"
+        with database.open("r+b") as file:  # all but LMDB's two meta pages
+            file.write(bytes(database.stat().st_size - file.seek(2 * mmap.PAGESIZE)))
+        with suppress(Failure):
+            rotten.clients[0].call("evm_mine")
+        wait_until(lambda: not run.running(), 30, "n0 ends")
+        log = run.log_file("n0").read_text()
+        assert f"Restore {database} from a copy" in log.splitlines()[-1]
+
+
+@pytest.mark.parametrize("command", ["up -d --resume --name", "restart n1 --network"])
+def test_a_deleted_node_folder_is_named(shell, stopped, command):
+    shutil.rmtree(stopped.run_dir / "n1")
+    code, _, err = shell.run(*command.split(), stopped.name)
+    assert code == 1
+    assert f"error: {stopped.run_dir / 'n1'} cannot be used" in err
+    assert RunDirectory(stopped.run_dir).running() == {}
+
+
 def test_deploy_sends_nothing_if_it_could_not_keep_the_address(shell):
     with closing(shell.up("--name", "forgetful", "--nodes", "1")) as network:
         (network.run_dir / "contracts.json").write_text('{"Counter": {"addr')
@@ -48,3 +76,12 @@ def test_deploy_sends_nothing_if_it_could_not_keep_the_address(shell):
         assert "contracts.json cannot be read" in err
         assert network.clients[0].nonce(network.accounts[0].address, "pending") == 0
         assert f"rm {network.run_dir / 'contracts.json'}" in err
+
+
+def test_a_copy_of_a_running_network_is_a_stopped_network(shell):
+    with closing(shell.up("--name", "original", "--nodes", "2")) as original:
+        processes = [ProcessRecord.read(path) for path in original.run_dir.glob("*/process.json")]
+        shutil.copytree(original.run_dir, original.run_dir.with_name("backup"))
+        assert shell.json("down", "backup", "--remove")["stopped"][0]["nodes"] == []
+        assert all(process.alive for process in processes)
+        assert shell.json("down", "original", "--remove")["stopped"][0]["nodes"] == ["n0", "n1"]

@@ -1,6 +1,7 @@
 """Real processes: fork server, supervisor, stopping, and never the wrong pid."""
 
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -39,6 +40,21 @@ def test_a_process_is_named_by_pid_and_start_time(sleeper, tmp_path):
     sleeper.wait()
     assert not record.alive
     assert not send_signal(record, signal.SIGTERM)
+
+
+def test_a_record_counts_through_a_link_and_after_a_move_but_not_in_a_copy(sleeper, tmp_path):
+    record = record_of(sleeper.pid, 1, 2)
+    (tmp_path / "first").mkdir()
+    record.write(tmp_path / "first" / "process.json")
+    (tmp_path / "link").symlink_to("first")
+    assert ProcessRecord.read(tmp_path / "link" / "process.json") == record
+    shutil.copytree(tmp_path / "first", tmp_path / "copy")
+    assert ProcessRecord.read(tmp_path / "copy" / "process.json") is None
+    (tmp_path / "first").rename(tmp_path / "moved")
+    assert ProcessRecord.read(tmp_path / "moved" / "process.json") == record
+    (tmp_path / "first").mkdir()
+    record_of(os.getpid(), 1, 2).write(tmp_path / "first" / "process.json")  # a new network with the old name
+    assert ProcessRecord.read(tmp_path / "moved" / "process.json") == record
 
 
 def test_a_zombie_does_not_count_as_running(sleeper):
@@ -131,6 +147,16 @@ def test_a_node_that_crashes_at_start_shows_its_log_and_stops_the_others(make_ru
     assert "n1" in caught.value.message
     assert "the database is not mine" in caught.value.message
     assert str(run.log_file("n1")) in caught.value.hint
+    assert run.running() == {}
+
+
+def test_a_node_that_ends_before_it_has_peers_fails_the_start(make_run, stand_in, supervisor_of, monkeypatch):
+    monkeypatch.setattr("evmesh.network.cluster.supervisor.PEERS_SECONDS", 0)
+    run = make_run()
+    supervisor = supervisor_of(run)
+    process.kill_all([supervisor.start(stand_in())["n1"]])
+    with pytest.raises(Failure, match="n1 stopped while it was starting"):
+        supervisor.wait_connected()
     assert run.running() == {}
 
 
