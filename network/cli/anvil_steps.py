@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import sys
 import threading
 from contextlib import suppress
@@ -17,6 +18,7 @@ from evmesh.network.cli.start import stay
 from evmesh.network.client import NodeClient
 from evmesh.network.cluster import leftovers, port_holders, ports
 from evmesh.network.cluster.observer import clients_of
+from evmesh.network.cluster.process import record_of
 from evmesh.network.cluster.run_directory import NetworkFile
 from evmesh.network.cluster.warm_server import WarmServer
 from evmesh.network.failures import BadInput, Busy, Failure
@@ -47,6 +49,14 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
     ending = threading.Event()
     prepared = keep_files = False
 
+    def keep(reason: str) -> None:
+        nonlocal keep_files
+        keep_files = True
+        # not out.progress, which --quiet turns off: the user must learn that the state file is old
+        say(f"warning: {reason}", sys.stderr)
+        if directory.path.exists():
+            say(f"the network's files are kept; continue with: evmesh up --resume --name {directory.name}", sys.stderr)
+
     def prepare() -> None:
         nonlocal loaded, prepared, saver
         _prepare(clients, directory.network(), loaded, flags, out)
@@ -58,20 +68,16 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
             saver = thread
 
     def finish() -> None:
-        nonlocal keep_files
+        ending.set()
         if target is None or not prepared:  # a part of the state must not replace the file that it comes from
             return
         try:
             out.progress(f"writing the state to {target}")
-            ending.set()
             if saver is not None:
                 saver.join()  # its older state must not replace the last one
             state_file.save(clients[0], target)
         except (Failure, OSError, KeyboardInterrupt) as error:
-            keep_files = True
-            # not out.progress, which --quiet turns off: the user must learn that the file is old
-            say(f"warning: the state could not be written to {target}: {str(error) or 'interrupted'}", sys.stderr)
-            say(f"the network's files are kept; continue with: evmesh up --resume --name {directory.name}", sys.stderr)
+            keep(f"the state could not be written to {target}: {str(error) or 'interrupted'}")
 
     def clean_up() -> None:
         if not directory.running() and not keep_files:
@@ -79,6 +85,7 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
 
     with interrupts.BeforeTermination(clean_up):
         try:
+            record_of(os.getpid(), 0, 0).write(directory.anvil_file)
             directory.add_artifacts(*flags["artifacts"])
             clients += clients_of(directory.network())
             stay(server, directory, False, out, prepare, finish, kept=False, console=not flags["disable_console_log"])
@@ -88,6 +95,8 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
             keep_files |= str(directory.path) in failure.hint  # the hint points to the logs there
             raise
         finally:
+            if prepared and not ending.is_set():  # nobody has told this command to stop
+                keep("the nodes have ended" + (f", so the state was not written to {target}" if target else ""))
             for client in clients:
                 client.close()
             clean_up()

@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 import time
+from typing import Final
 
 import click
 
 from evmesh.network.cli.completing import network_names
 from evmesh.network.cli.group import json_option
 from evmesh.network.cli.output import Output, seconds, with_tilde
-from evmesh.network.cluster import companion, leftovers, run_directory
+from evmesh.network.cluster import companion, leftovers, process, run_directory
+from evmesh.network.cluster.process import ProcessRecord
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.cluster.supervisor import Supervisor
 from evmesh.network.failures import BadInput, Disagreement, Failure
+
+ANVIL_SECONDS: Final = 60.0
+"""More than ``evmesh anvil`` takes to save its state, or to give that up."""
 
 
 @click.command(
@@ -31,6 +36,7 @@ Examples:
 def down(name: str | None, everything: bool, remove: bool, timeout: float, as_json: bool) -> None:
     """Stop a network. Its directory stays, and evmesh up --resume continues it.
 
+    If evmesh anvil runs the network, it acts as after Ctrl-C: it saves its state file, if any, and deletes the rest.
     Exit code 3 if the network has broken one of its rules.
     """
     out = Output(as_json)
@@ -43,6 +49,8 @@ def down(name: str | None, everything: bool, remove: bool, timeout: float, as_js
     for run in runs:
         nodes = list(run.running())
         left = leftovers.clear(run)
+        if anvil := ProcessRecord.read(run.anvil_file):  # it needs its nodes to save the state, and then stops them
+            process.stop_all([anvil], ANVIL_SECONDS)
         killed = Supervisor(run, out.progress).stop(timeout)
         if nodes:
             out.line(f"stopped {run.name} ({', '.join(nodes)})" + (f"; killed {', '.join(killed)}" if killed else ""))

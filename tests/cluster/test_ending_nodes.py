@@ -1,0 +1,103 @@
+"""Nodes end while a command waits for them: the command says so, and no state or log is lost."""
+
+import json
+import re
+import signal
+from contextlib import closing, contextmanager
+
+import pytest
+
+from evmesh.network.client import NodeClient
+from evmesh.network.cluster.process import send_signal
+from evmesh.network.cluster.readiness import wait_height, wait_until
+from evmesh.network.cluster.run_directory import RunDirectory
+from evmesh.network.cluster.turns import changing_node
+
+
+@contextmanager
+def anvil(shell, *words):
+    """``evmesh anvil`` with one node and three blocks: its process and its run directory."""
+    with shell.start("anvil", "--nodes", "1", "--port", "0", *map(str, words)) as process:
+        next(line for line in process.stdout if line.startswith("ready in"))
+        run = RunDirectory((shell.state / "evmesh" / "latest").resolve())
+        try:
+            with closing(NodeClient(run.node("n0").url)) as client:
+                client.call("anvil_mine", 3)
+            yield process, run
+        finally:
+            process.kill()
+            shell.run("down", run.name, "--remove")
+
+
+def saved_height(state):
+    return json.loads(state.read_text())["best_block_number"]
+
+
+@pytest.mark.parametrize("options", [(), ("--remove",)])
+def test_down_lets_anvil_save_its_state(shell, tmp_path, options):
+    with anvil(shell, "--state", tmp_path / "state.json") as (process, run):
+        assert shell.json("down", run.name, *options)["stopped"][0]["nodes"] == ["n0"]
+        assert saved_height(tmp_path / "state.json") == 3
+        assert not run.path.exists()
+        assert process.wait() == 0
+
+
+def test_the_foreground_outlasts_a_restart_of_its_only_node(shell, tmp_path):
+    with anvil(shell, "--state", tmp_path / "state.json") as (process, run):
+        shell.json("restart", "n0", "--network", run.name)
+        assert any("n0 is running again" in line for line in process.stderr)
+        process.send_signal(signal.SIGINT)
+        assert process.wait() == 130
+        assert saved_height(tmp_path / "state.json") == 3
+        assert not run.path.exists()
+
+
+def test_a_crash_of_the_last_node_is_an_error_and_the_chain_stays(shell, tmp_path):
+    with anvil(shell, "--state", tmp_path / "state.json") as (process, run):
+        send_signal(run.record("n0"), signal.SIGKILL)
+        _, err = process.communicate()
+        assert process.returncode == 1
+        assert "error: n0 has ended by itself" in err
+        assert "the state was not written" in err
+        shell.json(*re.search(r"evmesh (up --resume .*)", err)[1].split(), "-d")
+        with closing(NodeClient(run.node("n0").url)) as client:
+            assert client.block_number() == 3
+
+
+def test_a_deleted_network_leaves_a_warning_about_the_state(shell, tmp_path):
+    with anvil(shell, "--state", tmp_path / "state.json") as (process, run):
+        record = run.record("n0")
+        run.path.rename(tmp_path / "trash")
+        send_signal(record, signal.SIGKILL)
+        _, err = process.communicate()
+        assert "the state was not written" in err
+        assert "files are kept" not in err
+
+
+@pytest.mark.parametrize("options", [(), ("--term",)])
+def test_a_user_who_kills_the_last_node_can_start_it_again(shell, options):
+    with anvil(shell) as (process, run):
+        shell.json("kill", "n0", *options, "--network", run.name)
+        _, err = process.communicate()
+        assert process.returncode == 0
+        shell.json(*re.search(r"evmesh (restart n0)", err)[1].split(), "--network", run.name)
+        with closing(NodeClient(run.node("n0").url)) as client:
+            assert client.block_number() == 3
+
+
+def test_restart_says_that_the_node_has_ended_while_it_was_catching_up(shell):
+    with closing(shell.up("--consensus", "bft")) as network:
+        run = RunDirectory(network.run_dir)
+        network.json("partition", "n0,n1,n2", "/", "n3")
+        wait_height(network.clients[0], network.clients[3].block_number() + 3, 30)
+        old = run.record("n3")
+        with shell.start("restart", "n3", "--network", network.name) as restart:
+            wait_until(lambda: run.record("n3") != old, 30, "n3 starts")
+            with changing_node(run, "n3"):  # restart keeps the lock until the node has answered
+                send_signal(run.record("n3"), signal.SIGKILL)
+            _, err = restart.communicate()
+        assert restart.returncode == 1
+        assert "n3 stopped while it was catching up" in err
+        assert " INFO " in err
+        assert "stopping" not in err, "that line is from the node's previous run"
+        shell.json("down", network.name, "--remove")
