@@ -156,7 +156,7 @@ def _start_and_watch(
     from evmesh.network.call_stack import RunStacks
 
     crashed = supervisor.watch(RunStacks(run), console)
-    supervisor.stop()  # stops the companions
+    leftovers.clear(run)  # not supervisor.stop: a plan that has killed all nodes may start them again
     out.progress("all nodes have stopped")
     if crashed:
         raise readiness.startup_failure(run, crashed[0], "has ended by itself")

@@ -78,6 +78,12 @@ def is_stopped(run: RunDirectory) -> bool:
     return run.stop_file().exists() or not run.path.exists()
 
 
+def require_not_stopped(run: RunDirectory) -> None:
+    """Raises Failure if a user has stopped or deleted the whole network."""
+    if is_stopped(run):
+        raise Failure(f"network {run.name} was stopped", "evmesh ls shows the networks that are left")
+
+
 def check_verdict(run: RunDirectory) -> None:
     """Raises Disagreement if the judge has found a broken rule since the start of the network."""
     try:

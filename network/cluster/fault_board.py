@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from evmesh.network.cluster.process import locked, write_json
+from evmesh.network.cluster.run_directory import deleted
 from evmesh.network.failures import Failure
 from evmesh.network.faults.kinds import BadPlan, Group, Unit, Value
 from evmesh.network.faults.vocabulary import FaultAction
@@ -177,8 +178,11 @@ def change_board(directory: Path, change: Callable[[Board], Board]) -> tuple[Boa
 
     Raises Failure.
     """
-    with locked(directory / _LOCK_NAME):
-        before = read_board(directory)
-        after = replace(change(before), generation=before.generation + 1)
-        write_json(directory / FILE_NAME, after.to_json())
+    try:
+        with locked(directory / _LOCK_NAME):
+            before = read_board(directory)
+            after = replace(change(before), generation=before.generation + 1)
+            write_json(directory / FILE_NAME, after.to_json())
+    except FileNotFoundError:
+        raise deleted(directory) from None
     return before, after

@@ -6,7 +6,7 @@ import threading
 import time
 from collections.abc import Callable
 
-from evmesh.network.cluster import fault_hands
+from evmesh.network.cluster import companion, fault_hands
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import Failure
 from evmesh.network.faults.vocabulary import FaultAction, Plan
@@ -41,7 +41,7 @@ def play(
     """Run the plan. Returns the steps that failed. Another thread can interrupt it with ``stop``.
 
     At the end, or after an interruption, ends all remaining faults unless ``leave`` is True. Continues after a step
-    that fails. Raises BadPlan if the plan names an unknown node.
+    that fails, unless a user has stopped the network. Raises BadPlan if the plan names an unknown node.
     """
     plan.check_names(run.node_names())
     stop = stop or threading.Event()
@@ -52,6 +52,7 @@ def play(
     def do(step: Step) -> Step:
         fault = FaultAction(0, step.action.kind, step.action.targets, step.action.parameters)
         try:
+            companion.require_not_stopped(run)  # else the end of a crash would start its node again
             (fault_hands.begin if step.begins else fault_hands.end)(run, fault)
         except Failure as failure:
             step = Step(step.at_ms, step.begins, step.action, failure.message)
@@ -68,6 +69,8 @@ def play(
             if not step.begins:  # after the step, so that the clean-up ends the fault if Ctrl-C cuts the step short
                 going.remove(step.action)
             report(done)
+            if done.problem and companion.is_stopped(run):
+                break
     finally:
         if not leave:
             # end all faults first, because a report fails if the terminal is closed

@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from evmesh.network.client import NodeClient
-from evmesh.network.cluster import companion
+from evmesh.network.cluster import companion, fault_hands
 from evmesh.network.cluster.aftermath import POLL_SECONDS, Aftermath, Loss, settled
 from evmesh.network.cluster.branch_watch import BranchWatch, fork_of, watch
 from evmesh.network.cluster.fault_board import change_board
@@ -103,10 +103,10 @@ def bring_about(
             companion.apply(run, board)
             say(f"split: {split}")
             deadline = time.monotonic() + patient(depth * SLOTS_PER_BLOCK * network.block_time_ms / 1000 + 30)
-            branches = _build(clients, sides, depth, deadline)
+            branches = _build(run, clients, sides, depth, deadline)
         finally:  # heal the network even after an error
             _, board = change_board(run.path, lambda board: board.without(lambda fault: fault.action == cut))
-            companion.apply(run, board)
+            fault_hands.carry_out(run, board)
         say(f"both sides have built {depth} blocks on #{branches.fork}; healed")
         after = settled(branches, patient(SETTLE_SECONDS))
         deepest = max(after.losses, key=lambda loss: loss.depth, default=Loss((), branches.fork, ()))
@@ -118,11 +118,16 @@ def bring_about(
 
 
 def _build(
-    clients: dict[str, NodeClient], sides: tuple[Sequence[str], Sequence[str]], depth: int, deadline: float
+    run: RunDirectory,
+    clients: dict[str, NodeClient],
+    sides: tuple[Sequence[str], Sequence[str]],
+    depth: int,
+    deadline: float,
 ) -> BranchWatch:
     """Wait until both sides have made so many blocks. Returns all nodes with their branches."""
     first = [clients[side[0]] for side in sides]
     while True:
+        companion.require_not_stopped(run)
         fork = fork_of(first)
         if fork is not None and all(client.block_number() - fork >= depth for client in first):
             branches = watch(list(clients.values()))

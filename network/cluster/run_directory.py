@@ -230,6 +230,8 @@ class RunDirectory:
             )
             return NetworkFile(nodes=nodes, **content)
         except (OSError, ValueError, TypeError, KeyError, AttributeError) as error:
+            if not os.path.exists(self.path):
+                raise deleted(self.path) from None
             raise unusable(path, error) from None
 
     def write_network(self, network: NetworkFile) -> None:
@@ -332,6 +334,11 @@ class RunDirectory:
 def unusable(file: Path, error: Exception | str) -> Failure:
     """The error for an unreadable file that a network needs. The file is directly in its run directory."""
     return Failure(f"{file} cannot be used: {error}", f"restore it from a copy, or {_how_to_delete(file.parent)}")
+
+
+def deleted(directory: Path) -> Failure:
+    """The error for a network that a user has deleted while a command was using it."""
+    return Failure(f"network {directory.name} was deleted", "start a new one with: evmesh up")
 
 
 def _how_to_delete(directory: Path) -> str:

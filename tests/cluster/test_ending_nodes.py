@@ -8,10 +8,15 @@ from contextlib import closing, contextmanager
 import pytest
 
 from evmesh.network.client import NodeClient
+from evmesh.network.cluster import leftovers
+from evmesh.network.cluster.plan_player import play
 from evmesh.network.cluster.process import send_signal
 from evmesh.network.cluster.readiness import wait_height, wait_until
+from evmesh.network.cluster.reorg import bring_about
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.cluster.turns import changing_node
+from evmesh.network.failures import Failure
+from evmesh.network.faults.vocabulary import FaultAction, Plan
 
 
 @contextmanager
@@ -101,3 +106,34 @@ def test_restart_says_that_the_node_has_ended_while_it_was_catching_up(shell):
         assert " INFO " in err
         assert "stopping" not in err, "that line is from the node's previous run"
         shell.json("down", network.name, "--remove")
+
+
+@pytest.mark.parametrize("options", [(), ("--remove",)])
+def test_a_plan_starts_no_node_of_a_network_that_was_stopped(shell, options):
+    with closing(shell.up("--nodes", "2")) as network:
+        run = RunDirectory(network.run_dir)
+        plan = Plan((FaultAction(0, "crash", ("n1",), until_ms=1), FaultAction(600_000, "pause", ("n0",))))
+
+        def stop_after_the_crash(step):
+            if step.begins:
+                shell.json("down", run.name, *options)
+
+        (failed,) = play(run, plan, False, stop_after_the_crash)
+        assert failed.problem == f"network {run.name} was stopped"
+        assert run.running() == {}
+
+
+def test_a_plan_may_kill_all_nodes_of_a_foreground_network(shell):
+    with anvil(shell) as (process, run):
+        plan = Plan((FaultAction(0, "crash", ("n0",), until_ms=1),))
+        assert play(run, plan, False, lambda step: process.wait()) == []
+        assert list(run.running()) == ["n0"]
+
+
+@pytest.mark.parametrize(("options", "error"), [((), "was stopped"), (("--remove",), "was deleted")])
+def test_reorg_ends_with_its_network(shell, options, error):
+    with closing(shell.up("--nodes", "2", "--consensus", "pos", block_time=1)) as network:
+        run = RunDirectory(network.run_dir)
+        with pytest.raises(Failure, match=error):
+            bring_about(run, (["n0"], ["n1"]), 2, lambda split: shell.json("down", run.name, *options))
+        assert leftovers.left_by(run) == {}
