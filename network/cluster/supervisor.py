@@ -41,7 +41,7 @@ class Supervisor:
         self._report = report
         self._server: WarmServer | None = None
         self._shared = shared_server
-        self._pids: dict[int, None] = {}
+        self._pids: dict[int, str] = {}
         self._judging = False
         self.watching = False
         """Whether ``watch`` has recorded the running nodes."""
@@ -73,7 +73,7 @@ class Supervisor:
                 pid = self._server.pid_of(node.name)
                 record = _record(self.run, node.name, pid, node.http_port, node.p2p_port)
                 records[node.name] = record
-                self._pids[pid] = None
+                self._pids[pid] = node.name
             readiness.wait_ready(self.run, records, watch=self._fail_on_exit)
         except BaseException:
             self._kill_unrecorded([node.name for node in wanted if node.name not in records])
@@ -159,7 +159,7 @@ class Supervisor:
         Returns the nodes that have ended by themselves. ``console``: also report what contracts say.
         Raises Disagreement if the judge finds a broken rule.
         """
-        known = {name: record.pid for name, record in self.run.running().items()}
+        known = {name: pid for pid, name in self._pids.items()}
         self.watching = True
         lines = ConsoleLines(self.run, explain) if self.run.network().dev else None
         while True:

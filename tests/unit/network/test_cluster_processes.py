@@ -207,6 +207,14 @@ def test_watch_reports_who_ended_and_why(make_run, stand_in, supervisor_of):
     assert "n0 stopped (exit code 0)" in supervisor_of.said[1]
 
 
+def test_watch_reports_a_node_that_ended_before_it_began(make_run, stand_in, supervisor_of):
+    run = make_run()
+    supervisor = supervisor_of(run)
+    process.kill_all(supervisor.start(stand_in()).values())
+    assert supervisor.watch(RunStacks(run)) == ["n0", "n1"]
+    assert [line.split()[:2] for line in supervisor_of.said] == [["n0", "stopped"], ["n1", "stopped"]]
+
+
 def test_a_node_program_that_does_not_load_says_why(make_run, stand_in, supervisor_of):
     run = make_run()
     with pytest.raises(Failure) as caught:
