@@ -17,7 +17,7 @@ from evmesh.network.cluster.supervisor import Supervisor
 from evmesh.network.failures import BadInput, Disagreement, Failure
 
 ANVIL_SECONDS: Final = 60.0
-"""More than ``evmesh anvil`` takes to save its state, or to give that up."""
+"""How long ``down`` waits for ``evmesh anvil``, which gives up saving its state sooner."""
 
 
 @click.command(
@@ -36,7 +36,9 @@ Examples:
 def down(name: str | None, everything: bool, remove: bool, timeout: float, as_json: bool) -> None:
     """Stop a network. Its directory stays, and evmesh up --resume continues it.
 
-    If evmesh anvil runs the network, it acts as after Ctrl-C: it saves its state file, if any, and deletes the rest.
+    For a network of evmesh anvil, down acts like Ctrl-C there: that command writes the file of --state or --dump-state
+    and deletes the directory.
+
     Exit code 3 if the network has broken one of its rules.
     """
     out = Output(as_json)
@@ -49,7 +51,7 @@ def down(name: str | None, everything: bool, remove: bool, timeout: float, as_js
     for run in runs:
         nodes = list(run.running())
         left = leftovers.clear(run)
-        if anvil := ProcessRecord.read(run.anvil_file):  # it needs its nodes to save the state, and then stops them
+        if anvil := ProcessRecord.read(run.anvil_file):  # before the nodes, because anvil gets the state from them
             process.stop_all([anvil], ANVIL_SECONDS)
         killed = Supervisor(run, out.progress).stop(timeout)
         if nodes:

@@ -46,7 +46,7 @@ def kill(run: RunDirectory, out: Output, node: str, term: bool, after_effects: i
         fault_hands.kill_between_effects(run, node, after_effects)
         how, name = f"will be killed after {after_effects} effects", "SIGKILL"
     elif term:
-        fault_hands.note(run, fault_words.action("crash", (node,)))  # first, so that its end is no surprise
+        fault_hands.note(run, fault_words.action("crash", (node,)))  # first, or evmesh up would exit with an error
         fault_hands.stop(run, node)
         how, name = "stopped", "SIGTERM"
     else:

@@ -45,9 +45,9 @@ def up(manifest_file: Path | None, detach: bool, clean: bool, resume: bool, as_j
     """Start a network of nodes on this machine.
 
     Each node is a process with its own EVM, database and peers. With pos, blocks are final after some seconds, as on
-    Ethereum; with bft at once. The command runs until Ctrl-C, or with --detach in the background. It also ends when
-    no node is left, with exit code 1 if one has crashed. Each setting comes from its option, else from the environment
-    (EVMESH_NODES, …), else from the file of --config, else it has its default.
+    Ethereum; with bft at once. The command runs until Ctrl-C, or with --detach in the background. In the foreground it
+    also ends with its last node, and exits with 1 if a node has crashed. Each setting comes from its option, else from
+    the environment (EVMESH_NODES, …), else from the file of --config, else it has its default.
     """
     with closing(WarmServer()) as server:
         with Loading(server.close):

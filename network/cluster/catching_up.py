@@ -32,7 +32,7 @@ def wait_caught_up(
     """Wait until ``node`` has synced from block ``first`` to ``head``. ``report`` gets its height. Raises TimedOut.
 
     Without ``seconds`` it waits as long as the node gains on the ``others``. A rising head would not be enough, because
-    a ``pos`` node that is cut off makes blocks of its own. Calls ``watch`` repeatedly, which can raise an error.
+    a ``pos`` node that is cut off makes blocks of its own. ``watch`` runs before each poll and may raise.
     """
     number, behind = first, head - first
     limit = STALL_SECONDS if seconds is None else seconds

@@ -89,7 +89,7 @@ def _cause(reports: Reports, name: str, viewers: Sequence[str]) -> Cause:
         if full := board.on_node(name, "full-disk"):
             remedy = f"evmesh disk {name} --clear, then evmesh restart {name}"
             return cause("its disk is full and it has stopped", full, remedy)
-        if crash := board.on_node(name, "crash"):
+        if crash := board.kill_of(name):
             return cause("killed", crash, f"evmesh restart {name}")
         return cause("ended by itself", remedy=f"evmesh logs {name} says why; evmesh restart {name}")
     if report.state == "paused":

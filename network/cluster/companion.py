@@ -61,7 +61,7 @@ def violation_file(run: RunDirectory) -> Path:
 
 def announce_stop(run: RunDirectory) -> None:
     """Record that a user stops the whole network, so that the end of nodes is not reported as a problem."""
-    with contextlib.suppress(FileNotFoundError):  # evmesh anvil deletes its network
+    with contextlib.suppress(FileNotFoundError):  # evmesh anvil may have deleted the directory already
         run.stop_file().touch()
     judge = record_of(run, COMPANION_JUDGE)
     if judge is not None:

@@ -108,6 +108,10 @@ class Board:
         found = [fault for fault in self.faults if fault.kind == kind and fault.touches(node)]
         return found[-1] if found else None
 
+    def kill_of(self, node: str) -> ActiveFault | None:
+        """The fault with which a command has killed a node. None if no command has."""
+        return self.on_node(node, "crash") or self.on_node(node, "kill-between-effects")
+
     def with_fault(self, action: FaultAction, words: str = "") -> Board:
         """A copy with another fault that starts now."""
         new_liars = action.targets if action.what.is_byzantine else ()

@@ -52,7 +52,7 @@ def play(
     def do(step: Step) -> Step:
         fault = FaultAction(0, step.action.kind, step.action.targets, step.action.parameters)
         try:
-            companion.require_not_stopped(run)  # else the end of a crash would start its node again
+            companion.require_not_stopped(run)  # a step that ends a crash would start a node again
             (fault_hands.begin if step.begins else fault_hands.end)(run, fault)
         except Failure as failure:
             step = Step(step.at_ms, step.begins, step.action, failure.message)

@@ -52,7 +52,7 @@ class ProcessRecord:
         return self.alive and processes.is_paused(self.pid)
 
     def write(self, path: Path) -> None:
-        """Write ``process.json`` atomically. It has its own path, so that ``read`` can recognize a copy."""
+        """Write ``process.json`` atomically. The file stores its own path, so that ``read`` recognizes a copy."""
         write_json(path, asdict(self) | {"file": str(path.absolute())})
 
     @classmethod

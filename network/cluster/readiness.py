@@ -43,7 +43,7 @@ def parse_ready(line: str) -> ReadyLine | None:
 
 
 def prepare_start(run: RunDirectory, node: str) -> None:
-    """Call this before a node starts, so that the ready line and the log of its previous run do not count."""
+    """Delete the ready line of a node's previous run, and note where the log of its next run begins."""
     run.require_node_dir(node)
     run.output_file(node).unlink(missing_ok=True)
     log = run.log_file(node)
@@ -106,7 +106,8 @@ def wait_ready(
             return ready
         missing = [node for node in records if node not in ready]
         if limit.passed([records[node].pid for node in missing]):
-            log, lines = run.log_file(missing[0]), _log_tail(run, missing[0])
+            log = run.log_file(missing[0])
+            lines = _log_tail(run, missing[0])
             raise TimedOut(f"{', '.join(missing)} not ready after {limit.waited:.3g} s", f"see {log}", lines)
         time.sleep(_POLL_SECONDS)
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from typing import Final
 
 from evmesh.network.cluster import byzantine, companion, links, port_holders, ports, process, readiness
@@ -24,8 +24,6 @@ from evmesh.network.faults.steered_clock import CLOCK_FILE
 
 STOP_SECONDS: Final = 5.0
 PEERS_SECONDS: Final = 3.0
-_KILLS: Final = ("crash", "kill-between-effects")
-"""The faults that end a node on purpose."""
 
 Report = Callable[[str], None]
 
@@ -115,7 +113,7 @@ class Supervisor:
     def wait_connected(self) -> bool:
         """Wait until all nodes are connected to each other. False if some are not after a time limit.
 
-        If a node has ended by itself meanwhile, it stops the others and raises Failure.
+        If a node has crashed meanwhile, the supervisor stops the others and raises Failure.
         """
         clients = clients_of(self.run.network())
         try:
@@ -123,18 +121,18 @@ class Supervisor:
         finally:
             for client in clients:
                 client.close()
-        if not connected and (crashed := self._crashed(self.run.records())):
+        if not connected and (crashed := self._crashed()):
             self.stop()
             raise readiness.startup_failure(self.run, crashed[0], "stopped while it was starting")
         return connected
 
-    def _crashed(self, nodes: Iterable[str]) -> list[str]:
-        """Those of the nodes that have ended although no command stopped or killed them."""
-        ended = [name for name in nodes if has_ended(self.run, name)]
+    def _crashed(self) -> list[str]:
+        """The nodes that have ended although no command stopped or killed them."""
+        ended = [name for name in self.run.records() if has_ended(self.run, name)]
         if companion.is_stopped(self.run):
             return []
         board = read_board(self.run.path)
-        return [name for name in ended if not any(board.on_node(name, kind) for kind in _KILLS)]
+        return [name for name in ended if board.kill_of(name) is None]
 
     def judge(self) -> None:
         """Start the judge, which continues to run without the supervisor."""
@@ -181,7 +179,7 @@ class Supervisor:
                     self._report(f"{name} is running again (pid {pid})")
             known = now
             if not now and all(has_ended(self.run, name) for name in self.run.records()):
-                return self._crashed(self.run.records())
+                return self._crashed()
             if self._judging and not stopped and companion.record_of(self.run, companion.COMPANION_JUDGE) is None:
                 companion.check_verdict(self.run)
                 companion.start(self.run, companion.COMPANION_JUDGE)

@@ -95,6 +95,7 @@ def test_a_partition_is_named_with_both_views():
     ("state", "board", "why", "next_step"),
     [
         ("stopped", on("crash", "n3"), "killed", "evmesh restart n3"),
+        ("stopped", on("kill-between-effects", "n3"), "killed", "evmesh restart n3"),
         ("stopped", on("full-disk", "n3"), "its disk is full", "evmesh disk n3 --clear"),
         ("stopped", Board(), "ended by itself", "evmesh logs n3"),
         ("paused", on("pause", "n3"), "paused", "evmesh resume n3"),

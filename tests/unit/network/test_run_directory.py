@@ -115,6 +115,13 @@ def test_two_commands_may_delete_the_same_network(make_run, monkeypatch, code):
     assert not run.path.exists()
 
 
+def test_a_network_that_was_deleted_under_a_command_is_not_called_damaged(make_run):
+    run = make_run()
+    run.remove()
+    with pytest.raises(Failure, match=f"network {run.name} was deleted"):
+        run.network()
+
+
 def test_contracts_are_remembered(make_run):
     run = make_run()
     assert run.contracts() == {}
