@@ -14,7 +14,7 @@ from evmesh.network.cli.output import Output, seconds
 from evmesh.network.cli.progress import progress
 from evmesh.network.client import NodeClient
 from evmesh.network.cluster import fault_hands, fault_words
-from evmesh.network.cluster.catching_up import highest_head, wait_caught_up
+from evmesh.network.cluster.catching_up import DECISIONS, highest_head, measure_for, wait_caught_up
 from evmesh.network.cluster.observer import running_clients
 from evmesh.network.cluster.process import ProcessRecord
 from evmesh.network.cluster.readiness import startup_failure
@@ -138,14 +138,17 @@ def restart(
             bug_file.write_text(mutate + "\n", "ascii")
         record = fault_hands.start(run, node, READY_SECONDS if timeout is None else timeout)
         client = NodeClient(entry.url, node)
-        first = client.block_number()
+        measure = measure_for(client)
+        first_block, first = client.block_number(), measure.of(client)
     others = [] if no_wait else [other for other in running_clients(run) if other.name != node]
-    highest = highest_head(others)
+    highest = highest_head(others, measure)
     head = highest or 0
     if head > first:
         with progress(f"{node} catches up", head, out.as_json) as bar:
-            wait_caught_up(client, others, first, head, timeout, bar.at, lambda: _require_running(run, node))
-    synced = max(0, head - first)
+            wait_caught_up(client, others, first, head, timeout, bar.at, lambda: _require_running(run, node), measure)
+    if measure is DECISIONS and highest is not None:
+        head = client.block_number()  # the report counts blocks
+    synced = max(0, head - first_block)
     took = time.monotonic() - began
     caught_up = f", caught up {synced} blocks to #{head}" if highest is not None else ""
     out.line(f"{node} runs again (pid {record.pid}){caught_up} in {seconds(took)}")

@@ -119,7 +119,8 @@ def settled(branches: BranchWatch, timeout: float) -> Aftermath:
         answers = ask_all(branches.clients, lambda client: client.block_number("finalized"))
         finalized = min(answer if isinstance(answer, int) else -1 for answer in answers)
         passed = time.monotonic() - began
-        if finalized > branches.fork:
+        # on a development network, users can replace final blocks, so a node that was cut off may have other ones
+        if finalized > branches.fork and branches.on_one_branch():
             break
         if passed > timeout:
             so_far = outcome(branches, finalized, passed)

@@ -66,6 +66,10 @@ class BranchWatch:
             if isinstance(results, dict):
                 self.results |= results
 
+    def on_one_branch(self) -> bool:
+        """Whether all nodes had the same block above the fork at the last ``look``."""
+        return len({chain.get(self.fork + 1) for chain in self._now.values()}) == 1
+
     def left(self, name: str) -> dict[int, str]:
         """The blocks that a node has replaced, by number."""
         now = self._now[name]

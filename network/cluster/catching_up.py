@@ -1,4 +1,4 @@
-"""Waits until a restarted node has the head of the others. After a long chain that takes minutes."""
+"""Measures how far nodes are, and waits until a restarted node has caught up. After a long chain that takes minutes."""
 
 from __future__ import annotations
 
@@ -9,15 +9,33 @@ from evmesh.network.client import NodeClient, ask_all
 from evmesh.network.cluster.readiness import wait_until
 from evmesh.network.failures import TimedOut
 from evmesh.network.patience import patient
+from evmesh.node.primitives.frozen import frozen
 
 STALL_SECONDS: Final = 60.0
 """Without a limit from the caller, the wait ends if the node has not come closer to the others in this time."""
 
 
-def highest_head(clients: Sequence[NodeClient]) -> int | None:
-    """The highest block number of these nodes. None if none of them answers."""
-    answers = ask_all(clients, lambda client: client.block_number())
-    return max((answer for answer in answers if isinstance(answer, int)), default=None)
+@frozen
+class Measure:
+    """A number that tells which of two nodes is further ahead."""
+
+    unit: str
+    of: Callable[[NodeClient], int]
+
+
+BLOCKS: Final = Measure("block", lambda client: client.block_number())
+DECISIONS: Final = Measure("decision", lambda client: int(client.call("evmesh_status")["decided"]["number"], 16))
+"""For networks with blocks on demand. There users can change the state without a block, and the head can go back."""
+
+
+def measure_for(node: NodeClient) -> Measure:
+    """The measure for the network of this node. Raises Failure."""
+    return DECISIONS if "decided" in node.call("evmesh_status") else BLOCKS
+
+
+def highest_head(clients: Sequence[NodeClient], measure: Measure = BLOCKS) -> int | None:
+    """The highest number of these nodes. None if none of them answers."""
+    return max((answer for answer in ask_all(clients, measure.of) if isinstance(answer, int)), default=None)
 
 
 def wait_caught_up(
@@ -28,8 +46,9 @@ def wait_caught_up(
     seconds: float | None,
     report: Callable[[int], None],
     watch: Callable[[], None] = lambda: None,
+    measure: Measure = BLOCKS,
 ) -> None:
-    """Wait until ``node`` has synced from block ``first`` to ``head``. ``report`` gets its height. Raises TimedOut.
+    """Wait until ``node`` has synced from number ``first`` to ``head``. ``report`` gets its number. Raises TimedOut.
 
     Without ``seconds`` it waits as long as the node gains on the ``others``. A rising head would not be enough, because
     a ``pos`` node that is cut off makes blocks of its own. ``watch`` runs before each poll and may raise.
@@ -40,7 +59,7 @@ def wait_caught_up(
     def arrived() -> bool:
         nonlocal number
         watch()
-        number = node.block_number()
+        number = measure.of(node)
         report(number)
         return number >= head
 
@@ -48,11 +67,11 @@ def wait_caught_up(
         try:
             return wait_until(arrived, limit, "")
         except TimedOut:
-            where = f"{node.name} runs, but is at block #{number} of #{head}"
+            where = f"{node.name} runs, but is at {measure.unit} #{number} of #{head}"
             if seconds is not None:
                 hint = "evmesh status shows its head; without --timeout, restart waits as long as it catches up"
                 raise TimedOut(f"{where} after {patient(limit):g} s", hint) from None
-            before, behind = behind, (highest_head(others) or head) - number
+            before, behind = behind, (highest_head(others, measure) or head) - number
             if behind >= before:
                 hint = f"evmesh status shows the faults and its peers, evmesh logs {node.name} what it does"
                 raise TimedOut(f"{where} and has not come closer for {patient(limit):g} s", hint) from None

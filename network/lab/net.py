@@ -13,6 +13,7 @@ from typing import Any, Final, Self
 
 from evmesh.network.accounts import Account, checksum_address
 from evmesh.network.client import Ask, NodeClient, RpcError, ask_all
+from evmesh.network.cluster.catching_up import measure_for
 from evmesh.network.cluster.diagnosis import why
 from evmesh.network.cluster.fault_words import action
 from evmesh.network.cluster.nonces import wait_for_gossip
@@ -167,13 +168,15 @@ class Net(ABC):
         """End all faults of connections: cuts, delays, losses. For killed nodes use ``restart``."""
 
     def restart(self, which: Which, wait: bool = True) -> None:
-        """Restart a node, after killing it if it runs. With ``wait`` wait until it has the head of the others."""
+        """Restart a node, after killing it if it runs. With ``wait`` wait until it has caught up with the others."""
         self._check_open()
         node = self[which]
         self._restart(node)
         others = [other for other in self.running if other is not node]
         if wait and others:
-            self.wait_height(max(other.block_number() for other in others), [node])
+            measure = measure_for(node.client)
+            target = max(measure.of(other.client) for other in others)
+            self.wait_until(lambda: measure.of(node.client) >= target, what=f"{measure.unit} {target} on {node.name}")
 
     @abstractmethod
     def _restart(self, node: Node) -> None:

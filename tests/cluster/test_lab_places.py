@@ -5,7 +5,7 @@ import pytest
 from evmesh import Network
 from evmesh.network.abi import selector
 from evmesh.network.cluster.fault_hands import steering_of
-from evmesh.network.failures import Failure
+from evmesh.network.failures import Failure, TimedOut
 from evmesh.network.lab.processes import ProcessNet
 from evmesh.network.load.contracts import bundled
 from evmesh.node.evm.addresses import create_address
@@ -156,3 +156,18 @@ def test_a_send_says_that_gossip_is_too_slow(capsys):
         net.fault("delay", delay_ms=60_000)
         assert net.send(node=0) == net.send(node=1)
     assert "n1 does not have the last transaction" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("on", ["processes", "simulator"])
+def test_a_restart_waits_for_changes_that_made_no_block(on):
+    with Network(on=on, seed=1, dev=True, mining=False) as net:
+        net.split([3])
+        net[0].rpc("anvil_setBalance", bytes(20), "0x7")
+        net.wait_seconds = 1
+        with pytest.raises(TimedOut, match="decision 1 on n3"):
+            net.restart(3)
+        del net.wait_seconds
+        net.kill(3)
+        net.heal()
+        net.restart(3)
+        assert net[3].balance(bytes(20)) == 7

@@ -1,5 +1,7 @@
 """``evmesh restart`` brings back what a node's network needs, and waits for a node as long as it catches up."""
 
+from contextlib import closing
+
 import pytest
 
 from evmesh.network.cluster import catching_up, companion, process
@@ -21,6 +23,22 @@ def test_a_verdict_stays_and_no_new_judge_replaces_it(stopped):
     assert companion.record_of(run, companion.COMPANION_JUDGE) is None
     code, _, err = stopped.run("status")
     assert (code, "two blocks are final" in err) == (3, True)
+
+
+def test_restart_waits_for_changes_that_made_no_block(shell):
+    with closing(shell.up("--dev", "--no-page", block_time=None)) as network:
+        network.json("partition", "n0,n1,n2", "/", "n3")
+        network.clients[0].call("anvil_mine", 2)
+        network.clients[0].call("anvil_rollback", 2)
+        network.clients[0].call("anvil_setBalance", bytes(20), "0x7")
+        code, _, err = shell.run("restart", "n3", "--timeout", "5", "--network", network.name)
+        assert (code, "n3 runs, but is at decision #0 of #3" in err) == (4, True), err
+        network.json("kill", "n3")
+        network.json("heal")
+        network.clients[0].call("anvil_mine", 1)
+        assert network.json("restart", "n3")["head"] == 1
+        assert network.clients[3].balance(bytes(20)) == 7
+        shell.json("down", network.name, "--remove")
 
 
 @pytest.fixture

@@ -184,3 +184,13 @@ def test_waiting_for_finality_ends_with_what_is_known():
     with pytest.raises(TimedOut, match="reorg on n0: depth 1, from #1 on") as late:
         settled(branches, 0)
     assert late.value.facts["after"]["losses"][0]["dropped"] == ("a",)
+
+
+def test_final_blocks_that_differ_do_not_end_the_wait():
+    """On a development network, one side can go back and finalize other blocks."""
+    cut_off, others = Told("n0", ["g0", "a"], finalized=1), Told("n1", ["g0", "b"], finalized=1)
+    branches = watch([cut_off, others])
+    with pytest.raises(TimedOut):
+        settled(branches, 0)
+    cut_off.hashes = ["g0", "b"]
+    assert settled(branches, 0).finalized == 1
