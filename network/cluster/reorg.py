@@ -72,7 +72,7 @@ def check_depth(reports: Reports, depth: int) -> None:
         )
     if depth > head - final:
         raise BadInput(
-            f"#{final} is final, so only the {head - final} blocks above it can be replaced, {depth} were asked for",
+            f"#{final} is final and #{head} is the head, so the depth can be at most {head - final}, not {depth}",
             f"try evmesh reorg --depth {head - final}" if head > final else "wait for the next block",
         )
 
