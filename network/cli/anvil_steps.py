@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import signal
 import sys
 import threading
 from contextlib import suppress
@@ -17,9 +18,10 @@ from evmesh.network.cli.output import Output
 from evmesh.network.cli.start import stay
 from evmesh.network.client import NodeClient
 from evmesh.network.cluster import leftovers, port_holders, ports
-from evmesh.network.cluster.observer import clients_of
-from evmesh.network.cluster.process import record_of
-from evmesh.network.cluster.run_directory import NetworkFile
+from evmesh.network.cluster.newest_state import save_newest_state
+from evmesh.network.cluster.observer import clients_of, paused_nodes
+from evmesh.network.cluster.process import record_of, send_signal
+from evmesh.network.cluster.run_directory import NetworkFile, RunDirectory
 from evmesh.network.cluster.warm_server import WarmServer
 from evmesh.network.failures import BadInput, Busy, Failure
 from evmesh.network.genesis import FACTORY
@@ -62,7 +64,7 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
         _prepare(clients, directory.network(), loaded, flags, out)
         loaded, prepared = None, True
         if target is not None and flags["state_interval"] is not None:
-            again = (clients[0], target, flags["state_interval"], ending)
+            again = (directory, target, flags["state_interval"], ending)
             thread = threading.Thread(target=_save_again, args=again, daemon=True)
             thread.start()
             saver = thread
@@ -75,7 +77,9 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
             out.progress(f"writing the state to {target}")
             if saver is not None:
                 saver.join()  # its older state must not replace the last one
-            state_file.save(clients[0], target)
+            _continue_paused_nodes(directory)
+            if silent := ", ".join(save_newest_state(directory, target)):
+                keep(f"a state was written to {target}, but {silent} did not answer and may have a newer one")
         except (Failure, OSError, KeyboardInterrupt) as error:
             keep(f"the state could not be written to {target}: {str(error) or 'interrupted'}")
 
@@ -150,7 +154,15 @@ def _write_config(path: Path, network: NetworkFile, client: NodeClient) -> None:
         raise BadInput(f"{path} cannot be written: {error.strerror}") from None
 
 
-def _save_again(client: NodeClient, target: Path, seconds: float, ending: threading.Event) -> None:
+def _continue_paused_nodes(directory: RunDirectory) -> None:
+    """Let them answer, because one of them may have the newest state."""
+    paused = paused_nodes(directory)
+    for name, record in directory.running().items():
+        if name in paused:
+            send_signal(record, signal.SIGCONT)
+
+
+def _save_again(directory: RunDirectory, target: Path, seconds: float, ending: threading.Event) -> None:
     while not ending.wait(seconds):
         with suppress(Failure, OSError):  # the next time may succeed, and the last time reports errors
-            state_file.save(client, target)
+            save_newest_state(directory, target)

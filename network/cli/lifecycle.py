@@ -37,7 +37,7 @@ def down(name: str | None, everything: bool, remove: bool, timeout: float, as_js
     """Stop a network. Its directory stays, and evmesh up --resume continues it.
 
     For a network of evmesh anvil, down acts like Ctrl-C there: that command writes the file of --state or --dump-state
-    and deletes the directory.
+    and deletes the directory. If it cannot save the state, the directory stays, even with --remove; the exit code is 1.
 
     Exit code 3 if the network has broken one of its rules.
     """
@@ -48,11 +48,11 @@ def down(name: str | None, everything: bool, remove: bool, timeout: float, as_js
         runs = [_the_one(name, remove)]
     stopped = []
     verdict: Disagreement | None = None
+    unsaved: Failure | None = None
     for run in runs:
         nodes = list(run.running())
         left = leftovers.clear(run)
-        if anvil := ProcessRecord.read(run.anvil_file):  # before the nodes, because anvil gets the state from them
-            process.stop_all([anvil], ANVIL_SECONDS)
+        kept = _stop_anvil(run)  # before the nodes, because anvil gets the state from them
         killed = Supervisor(run, out.progress).stop(timeout)
         if nodes:
             out.line(f"stopped {run.name} ({', '.join(nodes)})" + (f"; killed {', '.join(killed)}" if killed else ""))
@@ -63,15 +63,29 @@ def down(name: str | None, everything: bool, remove: bool, timeout: float, as_js
                 companion.check_verdict(run)
             except Disagreement as broken:
                 verdict = verdict or broken
-        if remove:
+        if kept:
+            unsaved = unsaved or Failure(
+                f"evmesh anvil did not save its newest state, so the files of {run.name} stay; its output says why",
+                f"continue with: evmesh up --resume --name {run.name}, or delete them: evmesh down {run.name} --remove",
+            )
+        elif remove:
             run.remove()
             out.line(f"removed {with_tilde(run.path)}")
         stopped.append({"name": run.name, "nodes": nodes, "killed": killed, "removed": remove})
     if not runs:
         out.line("no network is running")
-    if verdict is not None:
-        raise verdict
+    if problem := verdict or unsaved:
+        raise problem
     out.document({"stopped": stopped})
+
+
+def _stop_anvil(run: RunDirectory) -> bool:
+    """Stop the ``evmesh anvil`` that runs this network, if there is one. Returns whether it has kept the files."""
+    anvil = ProcessRecord.read(run.anvil_file)
+    if anvil is None or not anvil.alive:
+        return False
+    process.stop_all([anvil], ANVIL_SECONDS)
+    return run.anvil_file.exists()
 
 
 def _the_one(name: str | None, remove: bool) -> RunDirectory:

@@ -122,6 +122,7 @@ def load(
     with progress("load", pace.count, quiet=as_json) as bar, ThreadPoolExecutor(1, "plan") as pool:
 
         def show_count(what: str, count: int) -> None:
+            companion.require_not_stopped(run)
             bar.at(count, "sent" if what == "sent" else "final")
 
         try:

@@ -20,9 +20,9 @@ from evmesh.network.faults.vocabulary import FaultAction, Plan
 
 
 @contextmanager
-def anvil(shell, *words):
-    """``evmesh anvil`` with one node and three blocks: its process and its run directory."""
-    with shell.start("anvil", "--nodes", "1", "--port", "0", *map(str, words)) as process:
+def anvil(shell, *words, nodes=1):
+    """``evmesh anvil`` with three blocks: its process and its run directory."""
+    with shell.start("anvil", "--nodes", str(nodes), "--port", "0", *map(str, words)) as process:
         next(line for line in process.stdout if line.startswith("ready in"))
         run = RunDirectory((shell.state / "evmesh" / "latest").resolve())
         try:
@@ -45,6 +45,64 @@ def test_down_lets_anvil_save_its_state(shell, tmp_path, options):
         assert saved_height(tmp_path / "state.json") == 3
         assert not run.path.exists()
         assert process.wait() == 0
+
+
+def mine_without_n0(run):
+    with closing(NodeClient(run.node("n1").url)) as client:
+        client.call("anvil_mine", 2)
+
+
+@pytest.mark.parametrize("fault", [("partition", "n0", "/", "n1,n2,n3"), ("kill", "n0"), ("pause", "n0")])
+def test_anvil_saves_the_state_of_the_others_if_n0_is_behind(shell, tmp_path, fault):
+    with anvil(shell, "--state", tmp_path / "state.json", nodes=4) as (_, run):
+        shell.json(*fault, "--network", run.name)
+        mine_without_n0(run)
+        shell.json("down", run.name)
+        assert saved_height(tmp_path / "state.json") == 5
+        assert not run.path.exists()
+
+
+def test_the_newest_state_can_have_fewer_blocks(shell, tmp_path):
+    with anvil(shell, "--state", tmp_path / "state.json", "--state-interval", 0.1, nodes=4) as (_, run):
+        wait_until(lambda: (tmp_path / "state.json").exists(), 30, "the first saving")
+        shell.json("partition", "n0", "/", "n1,n2,n3", "--network", run.name)
+        with closing(NodeClient(run.node("n1").url)) as client:
+            client.call("anvil_rollback", 2)
+        wait_until(lambda: saved_height(tmp_path / "state.json") == 1, 30, "the saving at intervals")
+        shell.json("down", run.name)
+        assert saved_height(tmp_path / "state.json") == 1
+
+
+def test_anvil_saves_the_state_of_its_only_node_although_that_is_paused(shell, tmp_path):
+    with anvil(shell, "--state", tmp_path / "state.json") as (_, run):
+        shell.json("pause", "n0", "--network", run.name)
+        shell.json("down", run.name)
+        assert saved_height(tmp_path / "state.json") == 3
+
+
+def test_the_files_stay_if_killed_nodes_may_have_a_newer_state(shell, tmp_path):
+    with anvil(shell, "--state", tmp_path / "state.json", nodes=4) as (process, run):
+        shell.json("partition", "n0", "/", "n1,n2,n3", "--network", run.name)
+        mine_without_n0(run)
+        for node in ("n1", "n2", "n3"):
+            shell.json("kill", node, "--network", run.name)
+        process.send_signal(signal.SIGINT)
+        _, err = process.communicate()
+        assert "n1, n2, n3 did not answer and may have a newer one" in err
+        assert saved_height(tmp_path / "state.json") == 3
+        shell.json(*re.search(r"evmesh (up --resume .*)", err)[1].split(), "-d")
+        with closing(NodeClient(run.node("n0").url)) as client:
+            wait_height(client, 5, 30)
+
+
+@pytest.mark.parametrize("options", [(), ("--remove",)])
+def test_down_fails_and_deletes_nothing_if_anvil_could_not_save(shell, tmp_path, options):
+    with anvil(shell, "--dump-state", tmp_path / "no such folder" / "state.json") as (_, run):
+        code, _, err = shell.run("down", run.name, *options)
+        assert (code, "did not save its newest state" in err) == (1, True)
+        assert run.database_dir("n0").exists()
+        shell.json(*re.search(r"evmesh (down .* --remove)", err)[1].split())
+        assert not run.path.exists()
 
 
 def test_the_foreground_outlasts_a_restart_of_its_only_node(shell, tmp_path):
@@ -137,3 +195,12 @@ def test_reorg_ends_with_its_network(shell, options, error):
         with pytest.raises(Failure, match=error):
             bring_about(run, (["n0"], ["n1"]), 2, lambda split: shell.json("down", run.name, *options))
         assert leftovers.left_by(run) == {}
+
+
+def test_a_load_ends_with_its_network(shell):
+    with closing(shell.up("--nodes", "1")) as network:
+        with shell.start("load", "transfers", "--senders", "1", "--for", "60s", "--network", network.name) as load:
+            wait_until(lambda: len(network.clients[0].block("latest")["transactions"]) > 1, 30, "the load has begun")
+            shell.json("down", network.name, "--remove")
+            _, err = load.communicate()
+        assert (load.returncode, f"error: network {network.name} was stopped" in err) == (1, True), err
