@@ -71,8 +71,9 @@ def check_depth(reports: Reports, depth: int) -> None:
             "evmesh why says what keeps it back",
         )
     if depth > head - final:
+        blocks = "block" if head - final == 1 else f"{head - final} blocks"
         raise BadInput(
-            f"#{final} is final and #{head} is the head, so the depth can be at most {head - final}, not {depth}",
+            f"#{final} is final, so only the {blocks} above it can be replaced, {depth} were asked for",
             f"try evmesh reorg --depth {head - final}" if head > final else "wait for the next block",
         )
 
