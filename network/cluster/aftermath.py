@@ -119,7 +119,7 @@ def settled(branches: BranchWatch, timeout: float) -> Aftermath:
         answers = ask_all(branches.clients, lambda client: client.block_number("finalized"))
         finalized = min(answer if isinstance(answer, int) else -1 for answer in answers)
         passed = time.monotonic() - began
-        # on a development network, users can replace final blocks, so a node that was cut off may have other ones
+        # heights are not enough: on a development network, the two sides can have different final blocks
         if finalized > branches.fork and branches.on_one_branch():
             break
         if passed > timeout:

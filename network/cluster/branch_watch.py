@@ -67,8 +67,9 @@ class BranchWatch:
                 self.results |= results
 
     def on_one_branch(self) -> bool:
-        """Whether all nodes had the same block above the fork at the last ``look``."""
-        return len({chain.get(self.fork + 1) for chain in self._now.values()}) == 1
+        """Whether the last ``look`` found only one block directly above the fork. A fast-synced node may lack it."""
+        first = self.fork + 1
+        return len({chain[first] for chain in self._now.values() if first in chain}) <= 1
 
     def left(self, name: str) -> dict[int, str]:
         """The blocks that a node has replaced, by number."""

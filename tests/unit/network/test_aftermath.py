@@ -194,3 +194,19 @@ def test_final_blocks_that_differ_do_not_end_the_wait():
         settled(branches, 0)
     cut_off.hashes = ["g0", "b"]
     assert settled(branches, 0).finalized == 1
+
+
+class FastSynced(Told):
+    """A node without the blocks below #3."""
+
+    def call(self, method, *parameters):
+        answer = super().call(method, *parameters)
+        return [mark for mark in answer if int(mark["number"], 16) >= 3] if method == "evmesh_stateRoots" else answer
+
+
+def test_a_node_that_lacks_the_block_above_the_fork_does_not_prolong_the_wait():
+    winning = chain(("g", 1), ("b", 4))
+    cut_off, full, fast = Told("n0", ["g0", "a"]), Told("n1", winning, 4), FastSynced("n2", winning, 4)
+    branches = watch([cut_off, full, fast])
+    cut_off.hashes, cut_off.finalized = winning, 4
+    assert settled(branches, 0).finalized == 4
