@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import signal
 import sys
 import threading
 from contextlib import suppress
@@ -20,7 +19,7 @@ from evmesh.network.client import NodeClient
 from evmesh.network.cluster import leftovers, port_holders, ports
 from evmesh.network.cluster.newest_state import save_newest_state
 from evmesh.network.cluster.observer import clients_of, paused_nodes
-from evmesh.network.cluster.process import record_of, send_signal
+from evmesh.network.cluster.process import record_of
 from evmesh.network.cluster.run_directory import NetworkFile, RunDirectory
 from evmesh.network.cluster.warm_server import WarmServer
 from evmesh.network.failures import BadInput, Busy, Failure
@@ -77,7 +76,7 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
             out.progress(f"writing the state to {target}")
             if saver is not None:
                 saver.join()  # its older state must not replace the last one
-            _continue_paused_nodes(directory)
+            _resume_paused_nodes(directory)
             if silent := ", ".join(save_newest_state(directory, target)):
                 keep(f"a state was written to {target}, but {silent} did not answer and may have a newer one")
         except (Failure, OSError, KeyboardInterrupt) as error:
@@ -154,12 +153,12 @@ def _write_config(path: Path, network: NetworkFile, client: NodeClient) -> None:
         raise BadInput(f"{path} cannot be written: {error.strerror}") from None
 
 
-def _continue_paused_nodes(directory: RunDirectory) -> None:
-    """Let them answer, because one of them may have the newest state."""
-    paused = paused_nodes(directory)
-    for name, record in directory.running().items():
-        if name in paused:
-            send_signal(record, signal.SIGCONT)
+def _resume_paused_nodes(directory: RunDirectory) -> None:
+    """A paused node may have the newest state, so it must be able to answer."""
+    from evmesh.network.cluster import fault_hands  # not at the top: the start does not need it
+
+    for name in paused_nodes(directory):
+        fault_hands.resume(directory, name)
 
 
 def _save_again(directory: RunDirectory, target: Path, seconds: float, ending: threading.Event) -> None:

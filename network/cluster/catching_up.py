@@ -1,4 +1,4 @@
-"""Measures how far nodes are, and waits until a restarted node has caught up. After a long chain that takes minutes."""
+"""Tells which node is further ahead, and waits until a restarted node has caught up, which can take minutes."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def measure_for(node: NodeClient) -> Measure:
 
 
 def highest_head(clients: Sequence[NodeClient], measure: Measure = BLOCKS) -> int | None:
-    """The highest number of these nodes. None if none of them answers."""
+    """The number of the newest block or decision on these nodes. None if none of them answers."""
     return max((answer for answer in ask_all(clients, measure.of) if isinstance(answer, int)), default=None)
 
 
@@ -48,10 +48,11 @@ def wait_caught_up(
     watch: Callable[[], None] = lambda: None,
     measure: Measure = BLOCKS,
 ) -> None:
-    """Wait until ``node`` has synced from number ``first`` to ``head``. ``report`` gets its number. Raises TimedOut.
+    """Wait until ``node`` has synced from block or decision ``first`` to ``head``. Raises TimedOut.
 
     Without ``seconds`` it waits as long as the node gains on the ``others``. A rising head would not be enough, because
-    a ``pos`` node that is cut off makes blocks of its own. ``watch`` runs before each poll and may raise.
+    a ``pos`` node that is cut off makes blocks of its own. ``watch`` runs before each poll and may raise; ``report``
+    gets the number that the node has reached.
     """
     number, behind = first, head - first
     limit = STALL_SECONDS if seconds is None else seconds

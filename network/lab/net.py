@@ -399,8 +399,8 @@ class Net(ABC):
     def same_state(self, nodes: OneOrMore | None = None, tag: str = "latest", seconds: float | None = None) -> bool:
         """Whether the nodes reach the same block and state root in this time.
 
-        ``seconds=0``: whether they have them now. A node that is only behind does not differ (see ``compare``); use
-        ``wait_finalized`` to wait for it.
+        ``seconds=0``: whether they have them now. It compares the highest block that all nodes have, so a node that is
+        only behind passes; ``wait_finalized`` waits for such a node.
 
         The default is all running nodes.
         """
