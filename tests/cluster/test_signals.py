@@ -1,17 +1,21 @@
 """A command that a signal stops leaves no unfinished files, no paused nodes and no faults behind."""
 
+import _thread
 import json
 import os
 import signal
 import socket
 import subprocess
 import sys
+import threading
 
 import pytest
 
 from evmesh.network.cluster.fault_board import read_board
+from evmesh.network.cluster.plan_player import play
 from evmesh.network.cluster.readiness import wait_height, wait_until
 from evmesh.network.cluster.run_directory import RunDirectory
+from evmesh.network.faults.vocabulary import FaultAction, Plan
 
 SIGNAL_AT_A_FILE = """
 import signal, sys
@@ -149,6 +153,18 @@ def test_the_faults_of_a_command_end_with_it(shell, pair, tmp_path, command, num
     pair.json("heal", "--no-wait")
     assert (process.returncode, left) == (code, [])
     assert "Traceback" not in errors
+
+
+def test_a_plan_handles_a_signal_that_does_not_interrupt_its_wait(pair):
+    """That happens if the signal arrives just before the wait. interrupt_main has the same effect."""
+    plan = Plan((FaultAction(3_600_000, "crash", ("n1",)),))
+    before = signal.signal(signal.SIGUSR1, signal.default_int_handler)
+    try:
+        threading.Timer(0.5, _thread.interrupt_main, (signal.SIGUSR1,)).start()
+        with pytest.raises(KeyboardInterrupt):
+            play(RunDirectory(pair.run_dir), plan, False, lambda step: None)
+    finally:
+        signal.signal(signal.SIGUSR1, before)
 
 
 def test_a_plan_ends_all_faults_when_its_terminal_is_closed(shell, pair, tmp_path):
