@@ -30,6 +30,7 @@ derivation_path = "m/44'/60'/0'/0"
 fund = ["0xabc…:50"]        # other funded addresses, in ether
 cors = ["https://a.example"]  # other websites that may use all methods; "*": all. Pages on this machine always may
 pending_hash = false        # with dev: the pending block has a hash, as in anvil; else null, as in geth
+auto_impersonate = false    # with dev: eth_sendTransaction sends from any account
 vhosts = ["node.example"]   # more host names for the nodes; programs can always use addresses and private names
 genesis = "genesis.json"    # a geth genesis file
 fork_url = ["https://…"]    # start with the state of another chain from this node; "$NAME": an environment variable
@@ -136,6 +137,7 @@ class Manifest:
     cors: tuple[str, ...] = ()
     vhosts: tuple[str, ...] = ()
     pending_hash: bool = False
+    auto_impersonate: bool = False
     genesis: Path | None = None
     fork_url: tuple[str, ...] = field(default=(), repr=False)
     """Of nodes of the chain whose state the network begins with. They may hold keys."""
@@ -230,6 +232,8 @@ class Manifest:
             raise BadInput("no node is a validator", "set validator = true for at least one node")
         if not self.mining and not self.blocks_come:
             raise BadInput("only a development network can make blocks on request", "add --dev, and no pos")
+        if self.auto_impersonate and not self.dev:
+            raise BadInput("only a development network can impersonate accounts", "add --dev")
         if self.dev and self.state_history:
             raise BadInput("a development network needs all its states", "leave out state_history")
         check_sync(self.sync, self.consensus, self.dev)

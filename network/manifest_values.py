@@ -179,6 +179,7 @@ READERS: Final[Mapping[str, Callable[[object], Any]]] = {
     "cors": _list_of(_origin),
     "vhosts": _list_of(_host),
     "pending_hash": _flag,
+    "auto_impersonate": _flag,
     "genesis": _path,
     "fork_url": lambda value: tuple(read_url(_text(url)) for url in _several(value)),
     "fork_block_number": _number(-(2**63), 2**63 - 2),

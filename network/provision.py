@@ -426,6 +426,7 @@ def _node_toml(manifest: Manifest, name: str, place: Place, bootnodes: list[str]
         f"allowed_hosts = {_list((*place.allowed_hosts, *manifest.vhosts))}",
         *([f"gas_cap = {gas_cap}"] if gas_cap > RpcSettings().gas_cap else []),
         *(["pending_hash = true"] if manifest.pending_hash else []),
+        *(["auto_impersonate = true"] if manifest.auto_impersonate else []),
         "",
         "[consensus]",
         f"engine = {_string(manifest.consensus)}",

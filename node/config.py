@@ -62,6 +62,8 @@ class RpcSettings:
     """The maximum gas of an eth_call."""
     pending_hash: bool = False
     """With blocks on demand: the pending block has a hash, as in anvil; else null, as in geth."""
+    auto_impersonate: bool = False
+    """On a development chain: from its start, the node sends transactions from any account."""
 
 
 @frozen

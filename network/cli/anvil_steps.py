@@ -6,7 +6,7 @@ import json
 import os
 import sys
 import threading
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
@@ -18,7 +18,7 @@ from evmesh.network.cli.start import stay
 from evmesh.network.client import NodeClient
 from evmesh.network.cluster import leftovers, port_holders, ports
 from evmesh.network.cluster.newest_state import save_newest_state
-from evmesh.network.cluster.observer import clients_of, paused_nodes
+from evmesh.network.cluster.observer import paused_nodes
 from evmesh.network.cluster.process import record_of
 from evmesh.network.cluster.run_directory import NetworkFile, RunDirectory
 from evmesh.network.cluster.warm_server import WarmServer
@@ -45,7 +45,6 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
     if target is not None and not target.parent.is_dir():
         out.progress(f"warning: there is no folder {target.parent}; make it, or the state cannot be saved there")
     directory = begin(manifest, report=out.progress)
-    clients: list[NodeClient] = []
     saver: threading.Thread | None = None
     ending = threading.Event()
     prepared = keep_files = False
@@ -60,7 +59,9 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
 
     def prepare() -> None:
         nonlocal loaded, prepared, saver
-        _prepare(clients, directory.network(), loaded, flags, out)
+        network = directory.network()
+        with closing(NodeClient(network.nodes[0].url, network.nodes[0].name)) as client:
+            _prepare(client, network, loaded, flags, out)
         loaded, prepared = None, True
         if target is not None and flags["state_interval"] is not None:
             again = (directory, target, flags["state_interval"], ending)
@@ -90,7 +91,6 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
         try:
             record_of(os.getpid(), 0, 0).write(directory.anvil_file)
             directory.add_artifacts(*flags["artifacts"])
-            clients += clients_of(directory.network())
             stay(server, directory, False, out, prepare, finish, kept=False, console=not flags["disable_console_log"])
         except Busy as busy:  # another program took a port after the check; the message has all that the logs say
             raise Busy(busy.sentence, _OTHER_PORT, busy.log, **busy.facts) from None
@@ -100,8 +100,6 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
         finally:
             if prepared and not ending.is_set():  # nobody has told this command to stop
                 keep("the nodes have ended" + (f", so the state was not written to {target}" if target else ""))
-            for client in clients:
-                client.close()
             clean_up()
 
 
@@ -117,22 +115,19 @@ def _with_first_port(manifest: Manifest, port: int) -> Manifest:
 
 
 def _prepare(
-    clients: list[NodeClient], network: NetworkFile, state: dict[str, Any] | None, flags: dict[str, Any], out: Output
+    client: NodeClient, network: NetworkFile, state: dict[str, Any] | None, flags: dict[str, Any], out: Output
 ) -> None:
     """Do what the options ask for after the start."""
     if flags["no_create2"]:
-        clients[0].call("anvil_setCode", FACTORY, "0x")
+        client.call("anvil_setCode", FACTORY, "0x")
     if state is not None:
-        state_file.load(clients[0], state, lambda problem: out.progress(f"warning: {problem}"))
+        state_file.load(client, state, lambda problem: out.progress(f"warning: {problem}"))
     if flags["base_fee"] is not None:
-        clients[0].call("anvil_setNextBlockBaseFeePerGas", flags["base_fee"])
+        client.call("anvil_setNextBlockBaseFeePerGas", flags["base_fee"])
     if flags["timestamp"] is not None:
-        clients[0].call("evm_setTime", flags["timestamp"])
-    if flags["auto_impersonate"]:
-        for client in clients:
-            client.call("anvil_autoImpersonateAccount", True)
+        client.call("evm_setTime", flags["timestamp"])
     if flags["config_out"] is not None:
-        _write_config(flags["config_out"], network, clients[0])
+        _write_config(flags["config_out"], network, client)
 
 
 def _write_config(path: Path, network: NetworkFile, client: NodeClient) -> None:

@@ -42,8 +42,11 @@ class Api:
 def _desk(backend: Backend) -> DevTransactions:
     parts = (backend.chain, backend.pool, backend.name, backend.dev_keys)
     if backend.ledger is None:
-        return DevTransactions(*parts, backend.runtime.clock)
-    return LedgerDesk(*parts, backend.runtime, backend.ledger)
+        desk = DevTransactions(*parts, backend.runtime.clock)
+    else:
+        desk = LedgerDesk(*parts, backend.runtime, backend.ledger)
+    desk.impersonates_all = backend.auto_impersonate
+    return desk
 
 
 def make_api(backend: Backend) -> Api:

@@ -76,6 +76,8 @@ class Backend:
     """Of a development chain with blocks on demand."""
     pending_hash: bool = True
     """Whether the pending block has a hash; else it is null."""
+    auto_impersonate: bool = False
+    """Whether the node impersonates all accounts from its start."""
 
 
 def canonical(chain: Chain, header: Header) -> bool:

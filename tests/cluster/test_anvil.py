@@ -308,6 +308,19 @@ def test_the_logs_of_nodes_that_disagree_stay(shell):
     assert run.log_file("n0").is_file()
 
 
+def test_a_node_impersonates_all_accounts_again_after_a_restart(shell):
+    with anvil(shell, "--nodes", "2", "--auto-impersonate") as first:
+        first.call("anvil_setBalance", OTHER, hex(10**18))
+        run = RunDirectory((shell.state / "evmesh" / "latest").resolve())
+        shell.json("restart", "n1", "--network", run.name)
+        with closing(NodeClient(run.node("n1").url)) as client:
+            paid = client.call("eth_sendTransaction", {"from": OTHER, "to": DEPLOYER, "gas": hex(100_000)})
+            assert client.receipt(paid)["from"] == OTHER
+            client.call("anvil_autoImpersonateAccount", False)
+            with pytest.raises(RpcError, match="unknown account"):
+                client.call("eth_sendTransaction", {"from": OTHER, "to": OTHER})
+
+
 def test_the_first_block_has_the_base_fee_that_was_asked_for(shell):
     with anvil(shell, "--base-fee", "7") as client:
         assert client.block("pending")["hash"], "up --dev has null there, as geth"

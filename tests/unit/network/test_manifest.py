@@ -65,6 +65,7 @@ def test_everything_can_be_said_in_a_file(tmp_path):
         ({"node": {"n9": {}}}, "n9"),
         ({"network": {"consensus": "instant"}}, "one node"),
         ({"network": {"port": 65535}}, "room"),
+        ({"network": {"auto_impersonate": True}}, "development network"),
         ({"network": {"nodes": 1}, "node": {"n0": {"validator": False}}}, "validator"),
     ],
 )
