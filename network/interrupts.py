@@ -26,6 +26,7 @@ if TYPE_CHECKING:
 EXIT_CODE = 130
 ECHO_SECONDS = 0.2
 """A signal can arrive twice within this time: npm and timeout forward signals that their child also gets itself."""
+WAKE_SECONDS = 0.5
 
 
 class Terminated(KeyboardInterrupt):
@@ -156,6 +157,18 @@ class _EchoFilter:
             self._quiet_until = time.monotonic() + ECHO_SECONDS
             self.received = number
             self.handler(number, frame)
+
+
+def wait_in_steps(finished: Callable[[float], object], seconds: float = float("inf")) -> bool:
+    """Call ``finished`` until it is true. Returns False after ``seconds``. Its argument says how long it may block.
+
+    One long wait would be simpler. But if a signal arrives just before a wait, Python runs the handler only after it.
+    """
+    deadline = time.monotonic() + seconds
+    while not finished(max(0.0, min(WAKE_SECONDS, deadline - time.monotonic()))):
+        if time.monotonic() >= deadline:
+            return False
+    return True
 
 
 def run(runner: Runner, work: Coroutine[object, object, Result]) -> Result:

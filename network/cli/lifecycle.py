@@ -38,6 +38,7 @@ def down(name: str | None, everything: bool, remove: bool, timeout: float, as_js
 
     For a network of evmesh anvil, down acts like Ctrl-C there: that command writes the file of --state or --dump-state
     and deletes the directory. If it cannot save the state, the directory stays, even with --remove; the exit code is 1.
+    --timeout does not apply to such a network, so that its state is not lost.
 
     Exit code 3 if the network has broken one of its rules.
     """

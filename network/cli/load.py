@@ -130,7 +130,7 @@ def load(
             work = carry_out(targets, accounts, draws, network.chain_id, pace, settle_seconds, show_count)
             with asyncio.Runner() as runner:
                 report = interrupts.run(runner, work)
-            wait([playing])
+            interrupts.wait_in_steps(lambda within: wait([playing], within).done)
         finally:
             stop.set()
     try:
@@ -238,6 +238,7 @@ def _time(milliseconds: float | None) -> str:
 def _judge(run: RunDirectory, clients: list[NodeClient], report: Report, behind: str) -> None:
     """Raises Disagreement, TimedOut or Failure if the load has failed. ``behind``: the nodes without the setup."""
     companion.check_verdict(run)
+    companion.require_not_stopped(run)
     paused = paused_nodes(run)  # a user may have paused a node during the load
     comparison = compare([client for client in clients if client.name not in paused], [], "finalized")
     if comparison.conflict:

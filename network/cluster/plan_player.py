@@ -5,15 +5,13 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable
-from typing import Final
 
 from evmesh.network.cluster import companion, fault_hands
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import Failure
 from evmesh.network.faults.vocabulary import FaultAction, Plan
+from evmesh.network.interrupts import wait_in_steps
 from evmesh.node.primitives.frozen import frozen
-
-WAKE_SECONDS: Final = 0.5
 
 
 @frozen
@@ -52,6 +50,9 @@ def play(
     going: list[FaultAction] = []
     failed: list[Step] = []
 
+    def must_end(seconds: float) -> bool:
+        return stop.wait(seconds) or companion.is_stopped(run)
+
     def do(step: Step) -> Step:
         fault = FaultAction(0, step.action.kind, step.action.targets, step.action.parameters)
         try:
@@ -64,7 +65,8 @@ def play(
 
     try:
         for step in steps_of(plan):
-            if _stopped_before(began + step.at_ms / 1000, stop):
+            wait_in_steps(must_end, began + step.at_ms / 1000 - time.monotonic())
+            if stop.is_set():
                 break
             if step.begins and step.action.what.lasts:
                 going.append(step.action)
@@ -81,14 +83,3 @@ def play(
             for step in ends:
                 report(step)
     return failed
-
-
-def _stopped_before(deadline: float, stop: threading.Event) -> bool:
-    """Wait until the deadline (monotonic seconds). Returns True at once if ``stop`` is set.
-
-    It waits in short steps: if a signal arrives just before a wait, Python only runs the handler after that wait.
-    """
-    while not stop.wait(min(WAKE_SECONDS, deadline - time.monotonic())):
-        if time.monotonic() >= deadline:
-            return False
-    return True

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import fcntl
 import itertools
+import math
 import os
 import sys
 import threading
@@ -16,6 +17,7 @@ from evmesh.network.cluster.process import locked, open_lock
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.cluster.start_turn import QUIET_SECONDS
 from evmesh.network.failures import TimedOut
+from evmesh.network.interrupts import wait_in_steps
 from evmesh.network.patience import patient
 from evmesh.network.say import say
 
@@ -55,12 +57,15 @@ def _wait_for_lock(descriptor: int, holder: str, seconds: float | None) -> None:
     advice = "if it is suspended, continue or end it"
     waiter = threading.Thread(target=_lock_copy, args=(os.dup(descriptor),), daemon=True)
     waiter.start()
-    waiter.join(QUIET_SECONDS)
-    if not waiter.is_alive():
+
+    def has_lock(within: float) -> bool:
+        waiter.join(within)
+        return not waiter.is_alive()
+
+    if has_lock(QUIET_SECONDS):
         return
     say(f"waiting for {holder}; {advice}", sys.stderr)
-    waiter.join(None if seconds is None else min(max(0.0, patient(seconds) - QUIET_SECONDS), threading.TIMEOUT_MAX))
-    if waiter.is_alive():
+    if not wait_in_steps(has_lock, math.inf if seconds is None else patient(seconds) - QUIET_SECONDS):
         raise TimedOut(f"{holder} has not finished in time, so this one did nothing", advice)
 
 

@@ -9,6 +9,7 @@ import pytest
 
 from evmesh.network.client import NodeClient
 from evmesh.network.cluster import leftovers
+from evmesh.network.cluster.observer import paused_nodes
 from evmesh.network.cluster.plan_player import play
 from evmesh.network.cluster.process import send_signal
 from evmesh.network.cluster.readiness import wait_height, wait_until
@@ -179,6 +180,23 @@ def test_a_plan_starts_no_node_of_a_network_that_was_stopped(shell, options):
         (failed,) = play(run, plan, False, stop_after_the_crash)
         assert failed.problem == f"network {run.name} was stopped"
         assert run.running() == {}
+
+
+@pytest.mark.parametrize("command", ["inject", "load --rate 1 --senders 1 --for 1s --plan"])
+def test_a_stopped_network_ends_the_wait_for_the_next_step(shell, tmp_path, command):
+    faults = [FaultAction(3000, "pause", ("n1",)), FaultAction(3_600_000, "crash", ("n0",))]
+    (tmp_path / "plan.json").write_text(json.dumps({"faults": [fault.to_json() for fault in faults]}))
+    with closing(shell.up("--nodes", "2")) as network:
+        run = RunDirectory(network.run_dir)
+        with shell.start(*command.split(), str(tmp_path / "plan.json"), "--network", run.name) as process:
+            try:
+                wait_until(lambda: paused_nodes(run), 60, "the first step")
+                shell.json("down", run.name, "--remove")
+                wait_until(lambda: process.poll() is not None, 30, "the end of the command")
+            finally:
+                process.kill()
+            _, err = process.communicate()
+        assert (process.returncode, f"network {run.name} was stopped" in err) == (1, True), err
 
 
 def test_a_plan_may_kill_all_nodes_of_a_foreground_network(shell):

@@ -8,9 +8,11 @@ import socket
 import subprocess
 import sys
 import threading
+from contextlib import contextmanager
 
 import pytest
 
+from evmesh.network.cluster import turns
 from evmesh.network.cluster.fault_board import read_board
 from evmesh.network.cluster.plan_player import play
 from evmesh.network.cluster.readiness import wait_height, wait_until
@@ -155,16 +157,29 @@ def test_the_faults_of_a_command_end_with_it(shell, pair, tmp_path, command, num
     assert "Traceback" not in errors
 
 
-def test_a_plan_handles_a_signal_that_does_not_interrupt_its_wait(pair):
-    """That happens if the signal arrives just before the wait. interrupt_main has the same effect."""
-    plan = Plan((FaultAction(3_600_000, "crash", ("n1",)),))
+@contextmanager
+def signal_that_interrupts_no_wait():
+    """A signal that arrives just before a wait does not interrupt it. interrupt_main has the same effect."""
     before = signal.signal(signal.SIGUSR1, signal.default_int_handler)
     try:
         threading.Timer(0.5, _thread.interrupt_main, (signal.SIGUSR1,)).start()
         with pytest.raises(KeyboardInterrupt):
-            play(RunDirectory(pair.run_dir), plan, False, lambda step: None)
+            yield
     finally:
         signal.signal(signal.SIGUSR1, before)
+
+
+def test_a_plan_handles_a_signal_that_does_not_interrupt_its_wait(pair):
+    plan = Plan((FaultAction(3_600_000, "crash", ("n1",)),))
+    with signal_that_interrupts_no_wait():
+        play(RunDirectory(pair.run_dir), plan, False, lambda step: None)
+
+
+def test_a_wait_for_a_lock_handles_such_a_signal_too(tmp_path, monkeypatch):
+    monkeypatch.setattr(turns, "QUIET_SECONDS", 0.01)
+    run, account = RunDirectory(tmp_path), bytes(20)
+    with turns.sending_from(run, account), signal_that_interrupts_no_wait(), turns.sending_from(run, account):
+        pytest.fail("two had the lock")
 
 
 def test_a_plan_ends_all_faults_when_its_terminal_is_closed(shell, pair, tmp_path):
