@@ -28,7 +28,7 @@ from evmesh.network.cluster.run_directory import (
     NodeEntry,
     RunDirectory,
 )
-from evmesh.network.failures import BadInput, Busy, Failure
+from evmesh.network.failures import BadInput, Busy
 from evmesh.network.hardfork import parse_hardfork
 from evmesh.network.manifest import Manifest
 from evmesh.network.user_files import number_of
@@ -321,7 +321,7 @@ def genesis_balances(run: RunDirectory) -> dict[Address, int]:
             for key, account in alloc.items()
         }
     except (BadInput, ValueError, AttributeError) as error:
-        raise Failure(f"{run.genesis_file} cannot be used: {error}") from None
+        raise run_directory.unusable(run.genesis_file, str(error).replace(str(run.genesis_file), "it")) from None
 
 
 def _genesis(

@@ -68,6 +68,14 @@ def test_a_deleted_node_folder_is_named(shell, stopped, command):
     assert RunDirectory(stopped.run_dir).running() == {}
 
 
+def test_a_damaged_genesis_file_is_named_once_with_advice(shell, stopped):
+    (stopped.run_dir / "genesis.json").write_text("{")
+    code, _, err = shell.run("up", "-d", "--resume", "--name", stopped.name)
+    assert (code, err.count("genesis.json")) == (1, 1), err
+    assert "is not JSON" in err
+    assert "restore it from a copy" in err
+
+
 def test_deploy_sends_nothing_if_it_could_not_keep_the_address(shell):
     with closing(shell.up("--name", "forgetful", "--nodes", "1")) as network:
         (network.run_dir / "contracts.json").write_text('{"Counter": {"addr')
