@@ -68,7 +68,7 @@ def play(
             wait_in_steps(must_end, began + step.at_ms / 1000 - time.monotonic())
             if stop.is_set():
                 break
-            if step.begins and step.action.what.lasts:
+            if step.begins and step.action.what.lasts and not companion.is_stopped(run):
                 going.append(step.action)
             done = do(step)
             if not step.begins:  # after the step, so that the clean-up ends the fault if Ctrl-C cuts the step short

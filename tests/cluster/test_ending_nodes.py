@@ -195,8 +195,9 @@ def test_a_stopped_network_ends_the_wait_for_the_next_step(shell, tmp_path, comm
                 wait_until(lambda: process.poll() is not None, 30, "the end of the command")
             finally:
                 process.kill()
-            _, err = process.communicate()
+            out, err = process.communicate()
         assert (process.returncode, f"network {run.name} was stopped" in err) == (1, True), err
+        assert "end   crash" not in out + err, "that fault never began"
 
 
 def test_a_plan_may_kill_all_nodes_of_a_foreground_network(shell):
