@@ -177,7 +177,7 @@ class Node:
                 limits=RpcLimits(gas_cap=config.rpc.gas_cap),
                 ledger=self.ledger,
                 pending_hash=config.rpc.pending_hash or self.ledger is None,
-                auto_impersonate=config.rpc.auto_impersonate and genesis.consensus.dev,
+                auto_impersonate=config.rpc.auto_impersonate,
                 dev_keys={address_of_private_key(key): key for key in dev_keys} if genesis.consensus.dev else {},
             ),
             http_config(config),
