@@ -160,9 +160,10 @@ class _EchoFilter:
 
 
 def wait_in_steps(finished: Callable[[float], object], seconds: float = float("inf")) -> bool:
-    """Call ``finished`` until it is true. Returns False after ``seconds``. Its argument says how long it may block.
+    """Repeat a short wait until it succeeds. Returns False if ``seconds`` pass first.
 
-    One long wait would be simpler. But if a signal arrives just before a wait, Python runs the handler only after it.
+    ``finished(limit)`` waits for at most ``limit`` seconds, and returns whether it has succeeded. One long wait would
+    be simpler. But if a signal arrives just before a wait, Python runs the handler only after that wait.
     """
     deadline = time.monotonic() + seconds
     while not finished(max(0.0, min(WAKE_SECONDS, deadline - time.monotonic()))):

@@ -16,7 +16,7 @@ from evmesh.node.types.engines import ENGINES
 def save_newest_state(run: RunDirectory, target: Path) -> list[str]:
     """Write the state of the first node that has the latest decision. Raises Failure, OSError.
 
-    If a quorum of the nodes did not answer, it may have made later decisions. Then returns their names, else none.
+    Returns the nodes that did not answer if they are a quorum, because only then can they have made later decisions.
     """
     network = run.network()
     clients = running_clients(run)

@@ -50,7 +50,7 @@ def play(
     going: list[FaultAction] = []
     failed: list[Step] = []
 
-    def must_end(seconds: float) -> bool:
+    def stops_within(seconds: float) -> bool:
         return stop.wait(seconds) or companion.is_stopped(run)
 
     def do(step: Step) -> Step:
@@ -65,7 +65,7 @@ def play(
 
     try:
         for step in steps_of(plan):
-            wait_in_steps(must_end, began + step.at_ms / 1000 - time.monotonic())
+            wait_in_steps(stops_within, began + step.at_ms / 1000 - time.monotonic())
             if stop.is_set():
                 break
             if step.begins and step.action.what.lasts and not companion.is_stopped(run):

@@ -58,14 +58,14 @@ def _wait_for_lock(descriptor: int, holder: str, seconds: float | None) -> None:
     waiter = threading.Thread(target=_lock_copy, args=(os.dup(descriptor),), daemon=True)
     waiter.start()
 
-    def has_lock(within: float) -> bool:
-        waiter.join(within)
+    def gets_lock_within(limit: float) -> bool:
+        waiter.join(limit)
         return not waiter.is_alive()
 
-    if has_lock(QUIET_SECONDS):
+    if gets_lock_within(QUIET_SECONDS):
         return
     say(f"waiting for {holder}; {advice}", sys.stderr)
-    if not wait_in_steps(has_lock, math.inf if seconds is None else patient(seconds) - QUIET_SECONDS):
+    if not wait_in_steps(gets_lock_within, math.inf if seconds is None else patient(seconds) - QUIET_SECONDS):
         raise TimedOut(f"{holder} has not finished in time, so this one did nothing", advice)
 
 
