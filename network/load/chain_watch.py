@@ -15,6 +15,9 @@ from evmesh.node.primitives.frozen import frozen
 
 POLL_SECONDS: Final = 0.03
 REORGANISATION_MAX: Final = 512
+"""How far to go back among known blocks to find those that were replaced."""
+BATCH_BLOCKS: Final = 64
+"""With a request for each block, the watch falls behind a node that mines on demand, and measures its own delay."""
 
 
 @frozen
@@ -64,8 +67,11 @@ class ChainWatch:
             self._first = head
         number = head
         fresh: list[SeenBlock] = []
-        while number >= self._first and len(fresh) < REORGANISATION_MAX:
-            block = await self._block(number)
+        fetched: dict[int, SeenBlock] = {}
+        while number >= max(self._first, min(head, self._head) - REORGANISATION_MAX):
+            if number not in fetched:
+                fetched = await self._blocks_from(number)
+            block = fetched.get(number)
             if block is None:
                 return  # the node's head has changed meanwhile; the next round will find it
             known = self.blocks.get(number)
@@ -87,9 +93,13 @@ class ChainWatch:
         self._head = head
         await self._look_final()
 
-    async def _block(self, number: int) -> SeenBlock | None:
-        block = await self._client.call("eth_getBlockByNumber", hex(number), False)
-        return _read(block) if isinstance(block, dict) else None
+    async def _blocks_from(self, highest: int) -> dict[int, SeenBlock]:
+        """Read a block, and the new ones below it that fit into one batch."""
+        lowest_new = max(self._first, self._head + 1, highest - BATCH_BLOCKS + 1)
+        calls = [(hex(number), False) for number in range(highest, min(highest, lowest_new) - 1, -1)]
+        results = await self._client.call_each("eth_getBlockByNumber", calls)
+        blocks = [_read(result) for result in results if isinstance(result, dict)]
+        return {block.number: block for block in blocks}
 
     def _take(self, block: SeenBlock) -> None:
         self.blocks[block.number] = block

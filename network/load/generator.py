@@ -16,7 +16,7 @@ import random
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from itertools import cycle
+from itertools import cycle, takewhile
 from typing import Any, Final
 
 import aiohttp
@@ -95,18 +95,41 @@ class LoadClient:
 
     async def call(self, method: str, *parameters: Any) -> Any:
         """Make a call at once, and return its result. Raises Unreachable, Refused."""
-        request = {"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}
+        return _result(await self._post(_request(1, method, parameters)))
+
+    async def call_each(self, method: str, calls: Sequence[Sequence[Any]]) -> list[Any]:
+        """Make the calls in one batch. Raises Unreachable, or Refused if the first one fails.
+
+        Returns the results up to the first error, because a node refuses the rest of a batch that gets too large.
+        """
+        answers = await self._post([_request(number, method, call) for number, call in enumerate(calls)])
+        first, *others = answers if isinstance(answers, list) and answers else [answers]
+        return [_result(answer) for answer in (first, *takewhile(_has_result, others))]
+
+    async def _post(self, request: object) -> Any:
         try:
             async with self._session.post(self._url, json=request) as response:
-                answer = await response.json(content_type=None)
+                return await response.json(content_type=None)
         except (aiohttp.ClientError, OSError, TimeoutError, ValueError) as error:
             self.away_at = time.monotonic()
             raise Unreachable(str(error) or type(error).__name__) from None
-        if not isinstance(answer, dict) or ("result" not in answer and "error" not in answer):
-            raise Unreachable("no JSON-RPC")
-        if "error" in answer:
-            raise Refused(str(answer["error"].get("message", answer["error"])))
-        return answer["result"]
+
+
+def _request(number: int, method: str, parameters: Sequence[Any]) -> dict[str, Any]:
+    return {"jsonrpc": "2.0", "id": number, "method": method, "params": parameters}
+
+
+def _has_result(answer: Any) -> bool:
+    return isinstance(answer, dict) and "result" in answer
+
+
+def _result(answer: Any) -> Any:
+    """Raises Unreachable, Refused."""
+    if not isinstance(answer, dict) or ("result" not in answer and "error" not in answer):
+        raise Unreachable("no JSON-RPC")
+    if "error" in answer:
+        raise Refused(str(answer["error"].get("message", answer["error"])))
+    return answer["result"]
 
 
 def open_session() -> aiohttp.ClientSession:

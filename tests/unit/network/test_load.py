@@ -3,6 +3,7 @@
 import asyncio
 import random
 import xml.etree.ElementTree as ElementTree
+from collections import Counter
 from contextlib import asynccontextmanager
 
 import pytest
@@ -32,6 +33,7 @@ class StandIn:
     def __init__(self, answer):
         self.answer = answer
         self.taken = []
+        self.requests = 0
 
     @asynccontextmanager
     async def serve(self):
@@ -47,13 +49,18 @@ class StandIn:
         await runner.cleanup()
 
     async def _handle(self, request):
+        self.requests += 1
         body = await request.json()
-        if body["method"] == "eth_getTransactionCount":
-            return web.json_response({"id": 1, "jsonrpc": "2.0", "result": "0x0"})
-        result = await self.answer(body["method"], body["params"])
+        if isinstance(body, list):
+            return web.json_response([await self._response(item) for item in body])
+        return web.json_response(await self._response(body))
+
+    async def _response(self, call):
+        is_nonce = call["method"] == "eth_getTransactionCount"
+        result = "0x0" if is_nonce else await self.answer(call["method"], call["params"])
         if isinstance(result, Exception):
-            return web.json_response({"id": 1, "jsonrpc": "2.0", "error": {"code": -32000, "message": str(result)}})
-        return web.json_response({"id": 1, "jsonrpc": "2.0", "result": result})
+            return {"id": call["id"], "jsonrpc": "2.0", "error": {"code": -32000, "message": str(result)}}
+        return {"id": call["id"], "jsonrpc": "2.0", "result": result}
 
 
 def test_no_answer_holds_up_the_next_transaction():
@@ -296,6 +303,29 @@ def test_a_watch_sees_blocks_replaced_and_final():
     assert set(watch.final) == {"0xt1", "0xt2", "0xt3"}
     assert set(watch.included) == {"0xt1", "0xt2", "0xt3"}
     assert watch.finalized == 9
+
+
+@pytest.mark.parametrize("blocks_in_a_response", [1000, 10])
+async def test_a_watch_reads_many_blocks_with_few_requests(blocks_in_a_response):
+    head, given = 0, Counter()
+
+    async def answer(method, params):
+        if method == "eth_blockNumber":
+            return hex(head)
+        given[node.requests] += 1
+        if given[node.requests] > blocks_in_a_response:
+            return Exception("response too large")
+        number = head if params[0] == "finalized" else int(params[0], 16)
+        return {"number": hex(number), "hash": number, "parentHash": number - 1, "gasUsed": "0x0", "transactions": []}
+
+    node = StandIn(answer)
+    async with node.serve() as client:
+        watch = ChainWatch(client)
+        await watch._look()
+        head = 200
+        await watch._look()
+    assert list(watch.blocks) == list(range(201))
+    assert node.requests < 30
 
 
 @pytest.mark.parametrize("draw", [transfers(), deploys(), blobs()])
