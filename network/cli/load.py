@@ -39,6 +39,7 @@ from evmesh.network.load.report import Latency, Report
 from evmesh.network.load.run import carry_out
 from evmesh.network.load.workloads import KINDS, Stage
 from evmesh.network.provision import funded_accounts
+from evmesh.network.user_files import writing
 
 RATE_MAX = 5000.0
 
@@ -90,8 +91,8 @@ def load(
     for kind in chosen:
         if kind not in KINDS:
             raise BadInput(f"there is no load called {kind!r}", f"known: {', '.join(KINDS)}")
-    if plot_file is not None and plot_file.suffix != ".svg":
-        raise BadInput(f"{plot_file} is not the name of an SVG file", "use a name that ends in .svg")
+    if plot_file is not None:
+        _check_chart_file(plot_file)
     pace = Pace(rate, duration_ms(length) / 1000, seed)
     settle_seconds = duration_ms(settle) / 1000
     run = run_directory.find(network_name)
@@ -139,12 +140,32 @@ def load(
         plan_failed = [failure.message]
     for problem in plan_failed:
         out.progress(f"warning: a step of the plan could not be done: {problem}")
-    if plot_file is not None:
-        plot_file.write_text(plot(report, marks), "utf-8")
-        out.progress(f"chart written to {plot_file}")
+    chart_is_lost = plot_file is not None and not _write_chart(plot_file, plot(report, marks), out)
     _show(out, report)
     out.document({**report.to_json(), "plan_failed": plan_failed})
     _judge(run, clients, report, behind)
+    if chart_is_lost:
+        raise Failure("the load has passed, but its chart was not written", "choose another file with --plot")
+
+
+def _check_chart_file(path: Path) -> None:
+    """Raises BadInput before the load, which can take hours."""
+    if path.suffix != ".svg":
+        raise BadInput(f"{path} is not the name of an SVG file", "use a name that ends in .svg")
+    if not path.parent.is_dir():
+        raise BadInput(f"there is no folder {path.parent} for the chart", "make it, or choose another file with --plot")
+
+
+def _write_chart(path: Path, chart: str, out: Output) -> bool:
+    """Returns False after a warning if that fails: the user still needs the report and the verdict."""
+    try:
+        with writing(path) as file:
+            file.write(chart.encode())
+    except OSError as error:
+        out.progress(f"warning: the chart cannot be written to {path}: {error.strerror}")
+        return False
+    out.progress(f"chart written to {path}")
+    return True
 
 
 def _chosen_clients(run: RunDirectory, node_names: str) -> list[NodeClient]:

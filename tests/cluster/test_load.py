@@ -4,6 +4,7 @@ import asyncio
 import json
 import runpy
 import xml.etree.ElementTree as ElementTree
+from contextlib import closing
 from types import SimpleNamespace
 
 import psutil
@@ -11,6 +12,8 @@ import pytest
 
 from evmesh.network.cluster import companion, run_directory
 from evmesh.network.cluster.readiness import wait_until
+from evmesh.network.load.chain_watch import ChainWatch
+from evmesh.network.load.generator import LoadClient, Target, open_session
 from tests.cluster.conftest import ROOT
 
 
@@ -57,6 +60,26 @@ def test_a_first_node_that_is_cut_off_does_not_stop_the_setup(own_cluster):
 def test_blocks_on_demand_come_faster_than_the_tester_looks(shell):
     report = shell.up("--dev", block_time=None).json("load", "transfers", "--rate", "100", "--for", "2s")
     assert (report["sent"], report["final"]) == (200, 200)
+
+
+async def test_a_watch_that_is_far_behind_misses_no_block(shell):
+    with closing(shell.up("--dev", "--nodes", "1", block_time=None)) as network:
+        async with open_session() as session:
+            watch = ChainWatch(LoadClient(session, Target("n0", network.clients[0].url)))
+            await watch._look()
+            sent = network.json("send", "--to", "1")["hash"]
+            network.clients[0].call("anvil_mine", 600)
+            await watch._look()
+    assert (list(watch.included), list(watch.final), list(watch.blocks)) == ([sent], [sent], list(range(602)))
+
+
+def test_the_report_is_not_lost_with_the_chart(own_cluster, tmp_path):
+    (tmp_path / "load.svg").mkdir()
+    words = ("transfers", "--rate", "5", "--for", "1s", "--senders", "1", "--plot", str(tmp_path / "load.svg"))
+    code, out, err = own_cluster.run("load", *words)
+    assert (code, "5 final" in out) == (1, True)
+    assert "load.svg: Is a directory" in err
+    assert "Traceback" not in err
 
 
 async def test_the_soak_keeps_the_report_of_a_failed_load(own_cluster, shell, monkeypatch):
