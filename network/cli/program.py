@@ -19,8 +19,9 @@ _HINTS: Final = {
     **dict.fromkeys((errno.ENOSPC, errno.EDQUOT), "free some space, and try again"),
     **dict.fromkeys((errno.EACCES, errno.EROFS), "check the owner and the permissions, also of the folders above"),
     **dict.fromkeys((errno.EMFILE, errno.ENFILE), "raise the limit with ulimit -n"),
+    errno.ENAMETOOLONG: "use a shorter name; where a command asks for a file, give its name and not its content",
 }
-"""For errors that the machine can cause in any command. Other errors keep their traceback: they may be bugs."""
+"""For errors that the machine or a file name can cause. Other errors keep their traceback: they may be bugs."""
 
 
 def run(words: list[str]) -> int:

@@ -20,6 +20,8 @@ from evmesh.node.primitives.frozen import frozen
 
 CREATION_START: Final = 1_024
 ARTIFACT_BYTES_MAX: Final = 64 * 1024 * 1024
+_CODE: Final = re.compile("(0x)?[0-9a-fA-F]{256,}")
+"""Too long for the name of a file."""
 _COMPILERS: Final = {
     ".sol": "solc --combined-json abi,bin {0} > {1}.json",
     ".vy": "vyper -f combined_json {0} > {1}.json",
@@ -211,6 +213,9 @@ def load_artifact(reference: str, libraries: Mapping[str, bytes] | None = None) 
 
     ``libraries``: the addresses of the libraries that the code calls, by name.
     """
+    if _CODE.fullmatch(reference):
+        hint = "save the code as Name.bin and its ABI as Name.abi, and give Name.bin"
+        raise BadInput("give the file of a compiled contract, not the code itself", hint)
     path, wanted = _place(reference)
     if path.suffix in _COMPILERS:
         command = _COMPILERS[path.suffix].format(path.name, path.stem)
