@@ -17,7 +17,7 @@ POLL_SECONDS: Final = 0.03
 REORGANISATION_MAX: Final = 512
 """How far to go back among known blocks to find those that were replaced."""
 BATCH_BLOCKS: Final = 64
-"""With a request for each block, the watch falls behind a node that mines on demand, and measures its own delay."""
+"""Blocks in one request. Block by block, the watch would fall behind a node that mines on demand."""
 
 
 @frozen

@@ -32,6 +32,8 @@ SENDER_PATH: Final = "m/44'/60'/1'/0"
 """Other accounts than the funded ones, so that a load does not use the nonces of users."""
 FEES: Final = Fees(1000 * GWEI, GWEI)
 """Enough for the base fee after a minute of full blocks."""
+SETUP_FEE: Final = 100 * GWEI
+"""The setup can pay this base fee, or twice the network's gas price if that is more."""
 BLOB_FEE: Final = 1000 * GWEI
 FUNDING: Final = 1000 * ETHER
 """The maximum for each sender."""
@@ -145,7 +147,12 @@ class Stage:
         """The hash of a transaction in the last block of the setup."""
         self._rich = [account for account in funded if self._client.balance(account.address) > ETHER]
         if not self._rich:
-            raise Failure("none of the network's accounts has ether", "start it with --accounts 10, or --fund")
+            hint = "start it with --accounts 10 and a higher --balance"
+            raise Failure("none of the network's accounts has more than 1 ether", hint)
+        self._block_gas = int(self._client.block("latest")["gasLimit"], 16)
+        # not FEES: a payer must own the maximum fee, which would be 6 ether for a contract
+        maximum = max(SETUP_FEE, 2 * int(self._client.call("eth_gasPrice"), 16))
+        self._fees = Fees(maximum + FEES.max_priority_fee_per_gas, FEES.max_priority_fee_per_gas)
 
     def senders(self, count: int) -> list[Account]:
         """Make so many accounts with ether. Raises Failure, TimedOut."""
@@ -192,10 +199,10 @@ class Stage:
         return Address(bytes.fromhex(receipt["contractAddress"][2:]))
 
     def _send(self, payer: Account, to: Address | None, gas: int, value: int, data: bytes = b"") -> str:
-        fees = Fees(100 * GWEI + FEES.max_priority_fee_per_gas, FEES.max_priority_fee_per_gas)
         with self._sending_from(payer.address):
             nonce = self._client.nonce(payer.address)
-            return self._client.send_raw(build(payer, self._chain_id, nonce, fees, gas, to, value, data).encode())
+            made = build(payer, self._chain_id, nonce, self._fees, min(gas, self._block_gas), to, value, data)
+            return self._client.send_raw(made.encode())
 
     def _wait(self, hashes: Sequence[str]) -> None:
         """Wait until all are in blocks of the first node."""
@@ -203,8 +210,10 @@ class Stage:
         for transaction_hash in hashes:
             inclusion = wait_included(self._client, transaction_hash, SETUP_SECONDS)
             if not inclusion.succeeded:
+                small = f"blocks have only {self._block_gas:,} gas; start a network with a higher --gas-limit"
                 raise Failure(
-                    f"the load's own transaction {transaction_hash} failed in block #{inclusion.block_number}"
+                    f"the load's own transaction {transaction_hash} failed in block #{inclusion.block_number}",
+                    small if self._block_gas < TOKEN_GAS else "",
                 )
             heights[transaction_hash] = inclusion.block_number
         self._last_included = max(heights, key=heights.__getitem__, default=self._last_included)

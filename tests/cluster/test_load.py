@@ -62,6 +62,18 @@ def test_blocks_on_demand_come_faster_than_the_tester_looks(shell):
     assert (report["sent"], report["final"]) == (200, 200)
 
 
+def test_the_setup_fits_small_blocks_and_a_high_base_fee(shell):
+    with closing(shell.up("--dev", "--nodes", "1", "--gas-limit", "3000000", block_time=None)) as network:
+        network.clients[0].call("anvil_setNextBlockBaseFeePerGas", hex(500 * 10**9))
+        assert network.json("load", "token", "--rate", "5", "--for", "1s", "--senders", "1")["final"] == 5
+
+
+def test_blocks_that_are_too_small_for_a_contract_are_named_as_the_cause(shell):
+    with closing(shell.up("--dev", "--nodes", "1", "--gas-limit", "300000", block_time=None)) as network:
+        code, _, err = network.run("load", "token", "--senders", "1")
+    assert (code, "blocks have only 300,000 gas" in err) == (1, True), err
+
+
 async def test_a_watch_that_is_far_behind_misses_no_block(shell):
     with closing(shell.up("--dev", "--nodes", "1", block_time=None)) as network:
         async with open_session() as session:
