@@ -72,7 +72,6 @@ def test_help_lists_all_commands_without_importing_them(capsys):
         (["send"], 2, "--to"),
         (["deploy", "Nothing"], 2, "no such artifact"),
         (["deploy", "0x" + "60" * 400], 2, "not the code itself"),
-        (["statetest", "x" * 400], 1, "File name too long"),
         (["load", "--plot", "/none/a.svg"], 2, "no folder /none"),
         (["deploy", "DemoToken"], 2, "takes 1 arguments"),
         (["call", "Counter.number"], 1, "evmesh up"),
@@ -88,6 +87,12 @@ def test_mistakes_have_a_code_and_a_next_step(capsys, words, code, said):
     assert got == code
     assert said in err
     assert out == ""
+
+
+def test_a_file_name_that_is_too_long_gives_an_error_message(capsys):
+    code, _, err = outcome(capsys, "statetest", "x" * 400)
+    assert code in (1, 2)  # since Python 3.14 Path.is_dir does not raise, so the reader of the file reports it
+    assert "File name too long" in err
 
 
 def test_settings_of_a_new_network_come_from_the_environment_too(capsys, monkeypatch):
