@@ -145,11 +145,11 @@ def load(
     out.document({**report.to_json(), "plan_failed": plan_failed})
     _judge(run, clients, report, behind)
     if chart_is_lost:
-        raise Failure("the load has passed, but its chart was not written", "choose another file with --plot")
+        raise Failure("all transactions are final, but the chart was not written", "choose another file with --plot")
 
 
 def _check_chart_file(path: Path) -> None:
-    """Raises BadInput before the load, which can take hours."""
+    """Check the path before the load, which can take hours. Raises BadInput."""
     if path.suffix != ".svg":
         raise BadInput(f"{path} is not the name of an SVG file", "use a name that ends in .svg")
     if not path.parent.is_dir():
@@ -157,7 +157,7 @@ def _check_chart_file(path: Path) -> None:
 
 
 def _write_chart(path: Path, chart: str, out: Output) -> bool:
-    """Returns False after a warning if that fails: the user still needs the report and the verdict."""
+    """Write the chart. If that fails, warn and return False, because the user still needs the report."""
     try:
         with writing(path) as file:
             file.write(chart.encode())

@@ -68,7 +68,8 @@ class ChainWatch:
         number = head
         fresh: list[SeenBlock] = []
         fetched: dict[int, SeenBlock] = {}
-        while number >= max(self._first, min(head, self._head) - REORGANISATION_MAX):
+        oldest = max(self._first, min(head, self._head) - REORGANISATION_MAX)
+        while number >= oldest:
             if number not in fetched:
                 fetched = await self._blocks_from(number)
             block = fetched.get(number)
@@ -94,9 +95,9 @@ class ChainWatch:
         await self._look_final()
 
     async def _blocks_from(self, highest: int) -> dict[int, SeenBlock]:
-        """Read a block, and the new ones below it that fit into one batch."""
-        lowest_new = max(self._first, self._head + 1, highest - BATCH_BLOCKS + 1)
-        calls = [(hex(number), False) for number in range(highest, min(highest, lowest_new) - 1, -1)]
+        """Read block ``highest``. The same batch also reads blocks below it that the watch has not seen yet."""
+        unseen = range(max(self._first, self._head + 1), highest)
+        calls = [(hex(number), False) for number in (highest, *unseen[::-1][: BATCH_BLOCKS - 1])]
         results = await self._client.call_each("eth_getBlockByNumber", calls)
         blocks = [_read(result) for result in results if isinstance(result, dict)]
         return {block.number: block for block in blocks}

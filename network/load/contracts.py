@@ -21,7 +21,7 @@ from evmesh.node.primitives.frozen import frozen
 CREATION_START: Final = 1_024
 ARTIFACT_BYTES_MAX: Final = 64 * 1024 * 1024
 _CODE: Final = re.compile("(0x)?[0-9a-fA-F]{256,}")
-"""Too long for the name of a file."""
+"""Bytecode that a user has given instead of a file. No file name is that long."""
 _COMPILERS: Final = {
     ".sol": "solc --combined-json abi,bin {0} > {1}.json",
     ".vy": "vyper -f combined_json {0} > {1}.json",

@@ -150,7 +150,7 @@ class Stage:
             hint = "start it with --accounts 10 and a higher --balance"
             raise Failure("none of the network's accounts has more than 1 ether", hint)
         self._block_gas = int(self._client.block("latest")["gasLimit"], 16)
-        # not FEES: a payer must own the maximum fee, which would be 6 ether for a contract
+        # A payer must own gas times maximum fee. With FEES that would be 6 ether for one contract.
         maximum = max(SETUP_FEE, 2 * int(self._client.call("eth_gasPrice"), 16))
         self._fees = Fees(maximum + FEES.max_priority_fee_per_gas, FEES.max_priority_fee_per_gas)
 
@@ -210,10 +210,10 @@ class Stage:
         for transaction_hash in hashes:
             inclusion = wait_included(self._client, transaction_hash, SETUP_SECONDS)
             if not inclusion.succeeded:
-                small = f"blocks have only {self._block_gas:,} gas; start a network with a higher --gas-limit"
+                hint = f"blocks have only {self._block_gas:,} gas; start a network with a higher --gas-limit"
                 raise Failure(
                     f"the load's own transaction {transaction_hash} failed in block #{inclusion.block_number}",
-                    small if self._block_gas < TOKEN_GAS else "",
+                    hint if self._block_gas < TOKEN_GAS else "",
                 )
             heights[transaction_hash] = inclusion.block_number
         self._last_included = max(heights, key=heights.__getitem__, default=self._last_included)
