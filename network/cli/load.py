@@ -118,7 +118,12 @@ def load(
         words = f"{'' if step.begins else 'end of '}{step.action.kind} {','.join(step.action.targets)}"
         marks.append(Mark(step.at_ms / 1000, words))
 
-    stop = threading.Event()
+    begun, stop = threading.Event(), threading.Event()
+
+    def play_plan() -> list[Step]:
+        begun.wait()  # the plan's times count from the first transaction
+        return play(run, faults, False, note_step, stop)
+
     # the plan of faults runs in another thread during the load
     with progress("load", pace.count, quiet=as_json) as bar, ThreadPoolExecutor(1, "plan") as pool:
 
@@ -127,13 +132,14 @@ def load(
             bar.at(count, "sent" if what == "sent" else "final")
 
         try:
-            playing = pool.submit(play, run, faults, False, note_step, stop)
-            work = carry_out(targets, accounts, draws, network.chain_id, pace, settle_seconds, show_count)
+            playing = pool.submit(play_plan)
+            work = carry_out(targets, accounts, draws, network.chain_id, pace, settle_seconds, show_count, begun.set)
             with asyncio.Runner() as runner:
                 report = interrupts.run(runner, work)
             interrupts.wait_in_steps(lambda within: wait([playing], within).done)
         finally:
             stop.set()
+            begun.set()
     try:
         plan_failed = [str(step) for step in playing.result()]
     except Failure as failure:  # the load went on without faults

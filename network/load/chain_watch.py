@@ -10,14 +10,12 @@ import asyncio
 import time
 from typing import Any, Final
 
-from evmesh.network.load.generator import LoadClient, Refused, Unreachable
+from evmesh.network.load.generator import BATCH_CALLS, LoadClient, Refused, Unreachable
 from evmesh.node.primitives.frozen import frozen
 
 POLL_SECONDS: Final = 0.03
 REORGANISATION_MAX: Final = 512
 """How far to go back among known blocks to find those that were replaced."""
-BATCH_BLOCKS: Final = 64
-"""Blocks in one request. Block by block, the watch would fall behind a node that mines on demand."""
 
 
 @frozen
@@ -95,9 +93,12 @@ class ChainWatch:
         await self._look_final()
 
     async def _blocks_from(self, highest: int) -> dict[int, SeenBlock]:
-        """Read block ``highest``. The same batch also reads blocks below it that the watch has not seen yet."""
+        """Read block ``highest``. The same batch also reads blocks below it that the watch has not seen yet.
+
+        Block by block, the watch would fall behind a node that mines on demand.
+        """
         unseen = range(max(self._first, self._head + 1), highest)
-        calls = [(hex(number), False) for number in (highest, *unseen[::-1][: BATCH_BLOCKS - 1])]
+        calls = [(hex(number), False) for number in (highest, *unseen[::-1][: BATCH_CALLS - 1])]
         results = await self._client.call_each("eth_getBlockByNumber", calls)
         blocks = [_read(result) for result in results if isinstance(result, dict)]
         return {block.number: block for block in blocks}

@@ -22,12 +22,15 @@ from typing import Any, Final
 import aiohttp
 
 from evmesh.network.accounts import Account
+from evmesh.network.failures import Failure
 from evmesh.network.load.workloads import FEES, Draw, signed
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.hexadecimal import to_data
 
 CONNECTIONS: Final = 64
 """The maximum number of connections for transactions to one node. Further ones wait, which counts as latency."""
+BATCH_CALLS: Final = 64
+"""The number of calls in one request for blocks or nonces."""
 REQUEST_SECONDS: Final = 10.0
 RETRY_SECONDS: Final = 0.25
 RETRIES: Final = 40
@@ -178,11 +181,15 @@ class Generator:
         self.shots: list[Shot] = []
         self.began = 0.0
 
-    async def run(self, report: Callable[[int], None] = lambda sent: None) -> None:
-        """Send all transactions and wait for all answers. Raises Unreachable if the first node does not answer."""
-        for index, sender in enumerate(self._senders):
-            answer = await self._clients[0].call("eth_getTransactionCount", to_data(sender.address), "pending")
-            self._nonces[index] = int(answer, 16)
+    async def run(
+        self, report: Callable[[int], None] = lambda sent: None, on_begin: Callable[[], None] = lambda: None
+    ) -> None:
+        """Send all transactions and wait for all answers. Calls ``on_begin`` just before the first one.
+
+        Raises Failure if no node tells the senders' nonces.
+        """
+        await self._read_nonces()
+        on_begin()
         self.began = time.monotonic() + 0.05
         under_way: dict[asyncio.Task[None], None] = {}
         try:
@@ -200,6 +207,25 @@ class Generator:
             for task in under_way:
                 task.cancel()
             await asyncio.gather(*under_way, return_exceptions=True)
+
+    async def _read_nonces(self) -> None:
+        """Take the highest nonce that a node knows for each sender, because a node that is cut off has old ones."""
+        problems = []
+
+        async def ask(client: LoadClient) -> None:
+            calls = [(to_data(sender.address), "pending") for sender in self._senders]
+            answers: list[str] = []
+            try:
+                while batch := calls[len(answers) : len(answers) + BATCH_CALLS]:
+                    answers += await client.call_each("eth_getTransactionCount", batch)
+            except (Unreachable, Refused) as error:
+                problems.append(f"{client.name}: {error}")
+            for sender, answer in enumerate(answers):
+                self._nonces[sender] = max(self._nonces[sender], int(answer, 16))
+
+        await asyncio.gather(*map(ask, self._clients))
+        if len(problems) == len(self._clients):
+            raise Failure(f"no node tells the senders' nonces ({problems[0]})", "evmesh status shows which nodes run")
 
     def _next(self, index: int, due: float) -> tuple[Shot, bytes]:
         kind, draw = self._draws[index % len(self._draws)]

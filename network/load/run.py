@@ -29,6 +29,7 @@ async def carry_out(
     pace: Pace,
     settle_seconds: float,
     report: ShowCount = lambda what, count: None,
+    on_begin: Callable[[], None] = lambda: None,
 ) -> Report:
     """Send the load and wait until all is final, or until nothing has become final for ``settle_seconds``."""
     async with open_session() as session:
@@ -38,7 +39,7 @@ async def carry_out(
         watching = [asyncio.create_task(watch.run()) for watch in watches]
         watching.append(asyncio.create_task(_repeat_lost(generator, watches)))
         try:
-            await generator.run(lambda count: report("sent", count))
+            await generator.run(lambda count: report("sent", count), on_begin)
             await _settle(generator.shots, watches, settle_seconds, report)
         finally:
             for task in watching:

@@ -31,6 +31,13 @@ def test_a_mixed_load_survives_a_crash(own_cluster, shell):
     ElementTree.parse(chart)
 
 
+def test_a_plan_can_crash_the_first_node_at_once(own_cluster, shell):
+    plan = shell.state / "plan.toml"
+    plan.write_text('[[faults]]\nat_ms = 0\nkind = "crash"\ntargets = ["n0"]\nuntil_ms = 500\n')
+    report = own_cluster.json("load", "transfers", "--rate", "20", "--for", "1s", "--plan", str(plan))
+    assert (report["final"], report["plan_failed"]) == (20, [])
+
+
 def test_a_paused_node_is_left_out_as_a_stopped_one_is(own_cluster):
     own_cluster.json("pause", "n0")
     code, _, err = own_cluster.run("load", "--nodes", "n0")

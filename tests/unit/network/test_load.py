@@ -10,6 +10,7 @@ import pytest
 from aiohttp import web
 
 from evmesh.network.accounts import derive_accounts
+from evmesh.network.failures import Failure
 from evmesh.network.load.chain_watch import ChainWatch, SeenBlock
 from evmesh.network.load.contracts import bundled
 from evmesh.network.load.generator import CONNECTIONS, Generator, LoadClient, Pace, Shot, Target, open_session
@@ -30,8 +31,9 @@ SENDERS = derive_accounts(b"\x05" * 64, 3, SENDER_PATH)
 class StandIn:
     """Answers JSON-RPC as the test says; a real server on a real socket."""
 
-    def __init__(self, answer):
+    def __init__(self, answer, nonce="0x0"):
         self.answer = answer
+        self.nonce = nonce
         self.taken = []
         self.requests = 0
 
@@ -57,10 +59,14 @@ class StandIn:
 
     async def _response(self, call):
         is_nonce = call["method"] == "eth_getTransactionCount"
-        result = "0x0" if is_nonce else await self.answer(call["method"], call["params"])
+        result = self.nonce if is_nonce else await self.answer(call["method"], call["params"])
         if isinstance(result, Exception):
             return {"id": call["id"], "jsonrpc": "2.0", "error": {"code": -32000, "message": str(result)}}
         return {"id": call["id"], "jsonrpc": "2.0", "result": result}
+
+
+async def accept(method, params):
+    return "0x00"
 
 
 def test_no_answer_holds_up_the_next_transaction():
@@ -151,15 +157,27 @@ async def test_transactions_that_wait_for_a_node_go_to_the_next_one_when_it_is_s
         unanswered.append(params[0])
         await ended.wait()
 
-    async def take(method, params):
-        return "0x00"
-
-    async with StandIn(hold).serve() as silent, StandIn(take).serve() as other:
+    async with StandIn(hold).serve() as silent, StandIn(accept).serve() as other:
         generator = Generator([silent, other], SENDERS[:1], [("transfers", transfers())], 1337, Pace(1000, 0.01))
         await generator.run()
         ended.set()
     assert len(unanswered) == 2, "each further request would take the whole time limit"
     assert all(shot.acknowledged for shot in generator.shots)
+
+
+@pytest.mark.parametrize("first_answer", ["0x2", ValueError("the node is syncing")])
+async def test_nonces_come_from_the_node_that_is_furthest_ahead(first_answer):
+    senders = derive_accounts(b"\x05" * 64, 70, SENDER_PATH)  # more than one batch
+    async with StandIn(accept, first_answer).serve() as behind, StandIn(accept, "0x7").serve() as ahead:
+        generator = Generator([behind, ahead], senders, [("transfers", transfers())], 1337, Pace(7000, 0.01))
+        await generator.run()
+    assert [shot.nonce for shot in generator.shots] == [7] * 70
+
+
+async def test_a_load_that_gets_no_nonces_says_why():
+    async with StandIn(accept, ValueError("the node is syncing")).serve() as client:
+        with pytest.raises(Failure, match="n0: the node is syncing"):
+            await Generator([client], SENDERS, [("transfers", transfers())], 1337, Pace(1, 1)).run()
 
 
 def test_a_refused_nonce_is_used_again():
@@ -183,10 +201,7 @@ def test_a_refused_nonce_is_used_again():
 
 def test_what_a_dead_node_had_taken_goes_to_another():
     async def story():
-        async def take(method, params):
-            return "0x00"
-
-        one, other = StandIn(take), StandIn(take)
+        one, other = StandIn(accept), StandIn(accept)
         handed = []
 
         async def note(method, params):
