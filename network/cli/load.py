@@ -7,8 +7,9 @@ import hashlib
 import re
 import threading
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
@@ -112,46 +113,77 @@ def load(
     if behind:
         out.progress(f"warning: the senders' ether or the contracts have not reached {behind}")
     targets = [Target(client.name, client.url) for client in clients]
-    marks: list[Mark] = []
+    playing = _BackgroundPlan(run, faults)
+    reports: list[Report] = []
+    try:
+        with progress("load", pace.count, quiet=as_json) as bar, playing.in_thread():
 
-    def note_step(step: Step) -> None:
-        words = f"{'' if step.begins else 'end of '}{step.action.kind} {','.join(step.action.targets)}"
-        marks.append(Mark(step.at_ms / 1000, words))
+            def show_count(what: str, count: int) -> None:
+                companion.require_not_stopped(run)
+                bar.at(count, "sent" if what == "sent" else "final")
 
-    begun, stop = threading.Event(), threading.Event()
-
-    def play_plan() -> list[Step]:
-        begun.wait()  # the plan's times count from the first transaction
-        return play(run, faults, False, note_step, stop)
-
-    # the plan of faults runs in another thread during the load
-    with progress("load", pace.count, quiet=as_json) as bar, ThreadPoolExecutor(1, "plan") as pool:
-
-        def show_count(what: str, count: int) -> None:
-            companion.require_not_stopped(run)
-            bar.at(count, "sent" if what == "sent" else "final")
-
-        try:
-            playing = pool.submit(play_plan)
-            work = carry_out(targets, accounts, draws, network.chain_id, pace, settle_seconds, show_count, begun.set)
+            listeners = (show_count, playing.begin, reports.append)
+            work = carry_out(targets, accounts, draws, network.chain_id, pace, settle_seconds, *listeners)
             with asyncio.Runner() as runner:
                 report = interrupts.run(runner, work)
-            interrupts.wait_in_steps(lambda within: wait([playing], within).done)
-        finally:
-            stop.set()
-            begun.set()
-    try:
-        plan_failed = [str(step) for step in playing.result()]
-    except Failure as failure:  # the load went on without faults
-        plan_failed = [failure.message]
-    for problem in plan_failed:
-        out.progress(f"warning: a step of the plan could not be done: {problem}")
-    chart_is_lost = plot_file is not None and not _write_chart(plot_file, plot(report, marks), out)
-    _show(out, report)
-    out.document({**report.to_json(), "plan_failed": plan_failed})
+    except (KeyboardInterrupt, Failure):  # the load may have run for hours
+        if reports and reports[0].sent:
+            _publish(out, reports[0], playing, plot_file)
+        raise
+    all_is_written = _publish(out, report, playing, plot_file)
     _judge(run, clients, report, behind)
-    if chart_is_lost:
+    if not all_is_written:
         raise Failure("all transactions are final, but the chart was not written", "choose another file with --plot")
+
+
+class _BackgroundPlan:
+    """Runs a plan of faults during the load. ``marks``: its steps, for the chart. ``problems``: those that failed."""
+
+    def __init__(self, run: RunDirectory, plan: Plan) -> None:
+        self._run = run
+        self._plan = plan
+        self._begun = threading.Event()
+        self._stop = threading.Event()
+        self.marks: list[Mark] = []
+        self.problems: list[str] = []
+
+    @contextmanager
+    def in_thread(self) -> Iterator[None]:
+        """After the block, wait for the rest of the plan. After an exception, end its faults at once."""
+        with ThreadPoolExecutor(1, "plan") as pool:
+            try:
+                playing = pool.submit(self._play)
+                yield
+                interrupts.wait_in_steps(lambda within: wait([playing], within).done)
+            finally:
+                self._stop.set()
+                self._begun.set()
+        playing.result()
+
+    def begin(self) -> None:
+        """The plan's times count from now."""
+        self._begun.set()
+
+    def _play(self) -> None:
+        self._begun.wait()
+        try:
+            self.problems = [str(step) for step in play(self._run, self._plan, False, self._mark, self._stop)]
+        except Failure as failure:  # the load goes on without faults
+            self.problems = [failure.message]
+
+    def _mark(self, step: Step) -> None:
+        words = f"{'' if step.begins else 'end of '}{step.action.kind} {','.join(step.action.targets)}"
+        self.marks.append(Mark(step.at_ms / 1000, words))
+
+
+def _publish(out: Output, report: Report, plan: _BackgroundPlan, plot_file: Path | None) -> bool:
+    """Write the chart and print the report. Returns False if the chart cannot be written."""
+    for problem in plan.problems:
+        out.progress(f"warning: a step of the plan could not be done: {problem}")
+    written = plot_file is None or _write_chart(plot_file, plot(report, plan.marks), out)
+    _show(out, report)
+    out.document({**report.to_json(), "plan_failed": plan.problems})
+    return written
 
 
 def _check_chart_file(path: Path) -> None:
@@ -204,9 +236,10 @@ def _sender_seed(mnemonic: str, seed: int, number: int) -> bytes:
 
 
 def _show(out: Output, report: Report) -> None:
+    ending = f", {report.failed} failed, {report.lost} lost" if report.complete else "; the load ended early"
     out.line(
         f"{', '.join(report.kinds)}: {report.sent} sent at {report.offered_per_s:g}/s, {report.included} in blocks, "
-        f"{report.final} final, {report.refused} refused, {report.failed} failed, {report.lost} lost"
+        f"{report.final} final, {report.refused} refused{ending}"
     )
     out.line(f"throughput {report.included_per_s:g} tx/s, {report.gas_per_s / 1e6:.2f} Mgas/s")
     if report.resent:

@@ -93,10 +93,10 @@ class Report:
     accepted: int
     included: int
     final: int
-    failed: int
-    """The number that are in a block but failed."""
-    lost: int
-    """The number that were accepted but are in no block at the end."""
+    failed: int | None
+    """The number that are in a block but failed. None if the load ended early."""
+    lost: int | None
+    """The number that were accepted but are in no block at the end. None if the load ended early."""
     resent: int
     """How often transactions were sent again. One transaction can count several times."""
     refusals: dict[str, int]
@@ -115,9 +115,14 @@ class Report:
         return self.sent - self.accepted
 
     @property
+    def complete(self) -> bool:
+        """Whether the load ran to its end."""
+        return self.failed is not None
+
+    @property
     def clean(self) -> bool:
         """Whether all transactions were accepted, succeeded and are final."""
-        return self.final == self.sent and not self.failed
+        return self.final == self.sent and self.failed == 0
 
     @property
     def was_late(self) -> bool:
@@ -126,7 +131,8 @@ class Report:
 
     def to_json(self) -> dict[str, Any]:
         """JSON values."""
-        return asdict(self) | {"refused": self.refused, "clean": self.clean, "sender_was_late": self.was_late}
+        verdicts = {"complete": self.complete, "clean": self.clean, "sender_was_late": self.was_late}
+        return asdict(self) | {"refused": self.refused} | verdicts
 
 
 @frozen
@@ -137,9 +143,14 @@ class _Fate:
 
 
 def make_report(
-    shots: Sequence[Shot], watches: Sequence[ChainWatch], began: float, per_second: float, failed: int
+    shots: Sequence[Shot], watches: Sequence[ChainWatch], began: float, per_second: float, failed: int | None
 ) -> Report:
-    """Make the report from the sent transactions and the chains of the nodes. ``failed``: receipts without success."""
+    """Make the report from the sent transactions and the chains of the nodes.
+
+    ``failed``: the number of receipts without success, or None if the load ended before it read them.
+    """
+    if failed is None:  # a transaction that still waits for its answer was not refused
+        shots = [shot for shot in shots if shot.acknowledged is not None or shot.refusal]
     fates = [_Fate(shot, _seen(shot, watches, "included"), _seen(shot, watches, "final")) for shot in shots]
     accepted = [fate for fate in fates if fate.shot.acknowledged is not None]
     included = [fate for fate in accepted if fate.included is not None]
@@ -158,7 +169,7 @@ def make_report(
         included=len(included),
         final=len(final),
         failed=failed,
-        lost=len(accepted) - len(included),
+        lost=None if failed is None else len(accepted) - len(included),
         resent=sum(shot.resent for shot in shots),
         refusals=dict(Counter(shot.refusal for shot in shots if shot.refusal).most_common()),
         included_per_s=round(len(included) / length, 1),

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from typing import Any, Final
 
 from evmesh.network.accounts import Account
@@ -30,25 +30,41 @@ async def carry_out(
     settle_seconds: float,
     report: ShowCount = lambda what, count: None,
     on_begin: Callable[[], None] = lambda: None,
+    on_end: Callable[[Report], None] = lambda result: None,
 ) -> Report:
-    """Send the load and wait until all is final, or until nothing has become final for ``settle_seconds``."""
+    """Send the load and wait until all is final, or until nothing has become final for ``settle_seconds``.
+
+    ``on_end`` gets the report, also if the load is cancelled or fails.
+    """
     async with open_session() as session:
         clients = [LoadClient(session, target) for target in targets]
         watches = [ChainWatch(client) for client in clients]
         generator = Generator(clients, senders, draws, chain_id, pace)
-        watching = [asyncio.create_task(watch.run()) for watch in watches]
-        watching.append(asyncio.create_task(_repeat_lost(generator, watches)))
+        failed = None
         try:
-            await generator.run(lambda count: report("sent", count), on_begin)
-            await _settle(generator.shots, watches, settle_seconds, report)
+            async with _watching(generator, watches):
+                await generator.run(lambda count: report("sent", count), on_begin)
+                await _settle(generator.shots, watches, settle_seconds, report)
+            failed = await _failed(clients, watches, generator.shots)
         finally:
-            for task in watching:
-                task.cancel()
-            for task in watching:
-                with contextlib.suppress(asyncio.CancelledError):
-                    await task
-        failed = await _failed(clients, watches, generator.shots)
-        return make_report(generator.shots, watches, generator.began, pace.per_second, failed)
+            result = make_report(generator.shots, watches, generator.began, pace.per_second, failed)
+            on_end(result)
+        return result
+
+
+@contextlib.asynccontextmanager
+async def _watching(generator: Generator, watches: Sequence[ChainWatch]) -> AsyncIterator[None]:
+    """Follow the chains, and send lost transactions again, during the block."""
+    tasks = [asyncio.create_task(watch.run()) for watch in watches]
+    tasks.append(asyncio.create_task(_repeat_lost(generator, watches)))
+    try:
+        yield
+    finally:
+        for task in tasks:
+            task.cancel()
+        for task in tasks:
+            with contextlib.suppress(asyncio.CancelledError):
+                await task
 
 
 async def _repeat_lost(generator: Generator, watches: Sequence[ChainWatch]) -> None:

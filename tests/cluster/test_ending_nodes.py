@@ -221,5 +221,6 @@ def test_a_load_ends_with_its_network(shell):
         with shell.start("load", "transfers", "--senders", "1", "--for", "60s", "--network", network.name) as load:
             wait_until(lambda: len(network.clients[0].block("latest")["transactions"]) > 1, 30, "the load has begun")
             shell.json("down", network.name, "--remove")
-            _, err = load.communicate()
+            out, err = load.communicate()
         assert (load.returncode, f"error: network {network.name} was stopped" in err) == (1, True), err
+        assert "the load ended early" in out

@@ -3,6 +3,7 @@
 import asyncio
 import json
 import runpy
+import signal
 import xml.etree.ElementTree as ElementTree
 from contextlib import closing
 from types import SimpleNamespace
@@ -99,6 +100,21 @@ def test_the_report_is_not_lost_with_the_chart(own_cluster, tmp_path):
     assert (code, "5 final" in out) == (1, True)
     assert "load.svg: Is a directory" in err
     assert "Traceback" not in err
+
+
+@pytest.mark.parametrize(("number", "code"), [(signal.SIGINT, 130), (signal.SIGTERM, -signal.SIGTERM)])
+def test_an_interrupted_load_reports_what_it_has_seen(shell, tmp_path, number, code):
+    words = ("transfers", "--senders", "1", "--for", "1h", "--json", "--plot", str(tmp_path / "load.svg"))
+    network = shell.up("--dev", "--nodes", "1", block_time=None)
+    with closing(network), shell.start("load", *words, "--network", network.name) as load:
+        wait_until(lambda: int(network.clients[0].call("eth_blockNumber"), 16) > 20, 30, "the load has begun")
+        load.send_signal(number)
+        out, err = load.communicate()
+    assert load.returncode == code, err
+    report = json.loads(out)
+    assert report["sent"] >= 10
+    assert [report[key] for key in ("complete", "clean", "refused", "failed", "lost")] == [False, False, 0, None, None]
+    ElementTree.parse(tmp_path / "load.svg")
 
 
 async def test_the_soak_keeps_the_report_of_a_failed_load(own_cluster, shell, monkeypatch):
