@@ -195,9 +195,10 @@ def export(datadir: Path, force: bool, file: Path, first: int, last: int | None,
 
 def _genesis_of_network(datadir: Path) -> Genesis | None:
     """The network's genesis, if this is the folder of one of its nodes."""
+    if not (datadir / DATABASE_FOLDER).is_dir() or (datadir / GENESIS_FILE).exists():
+        return None
     shared = datadir.resolve().parent / GENESIS_FILE
-    is_node = (datadir / DATABASE_FOLDER).is_dir() and not (datadir / GENESIS_FILE).exists() and shared.exists()
-    return read_genesis(shared)[1] if is_node else None
+    return read_genesis(shared)[1] if shared.exists() else None
 
 
 @contextlib.contextmanager

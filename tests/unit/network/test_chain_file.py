@@ -168,6 +168,12 @@ def test_in_and_out_again(made, tmp_path, capsys) -> None:
     assert (code, "0 to 8" in err, (tmp_path / "new.rlp").exists()) == (2, True, False)
 
 
+def test_a_loop_of_links_is_no_data_directory(tmp_path, capsys) -> None:
+    (tmp_path / "loop").symlink_to("loop")
+    code, _, err = call(capsys, "export", tmp_path / "out.rlp", "--datadir", tmp_path / "loop")
+    assert (code, "no chain here" in err) == (2, True)
+
+
 def test_a_chain_without_blocks_has_nothing_to_export(made, tmp_path, capsys) -> None:
     node, first = tmp_path / "n0", tmp_path / "first.rlp"
     first.write_bytes(genesis_from_json(GENESIS).block().encode())
