@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import os
 import shutil
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
@@ -16,7 +17,7 @@ from typing import Any, Final
 
 from evmesh.network.accounts import Account, checksum_address
 from evmesh.network.cluster.run_directory import RunDirectory
-from evmesh.network.failures import BadInput, Failure
+from evmesh.network.failures import BadInput, Failure, system_error_in_words
 from evmesh.network.fork_source import Source
 from evmesh.network.genesis import FACTORY, build_genesis, read_genesis
 from evmesh.network.manifest import Manifest
@@ -31,10 +32,11 @@ from evmesh.node.execution.fees import base_fee
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.hexadecimal import from_data, to_data
 from evmesh.node.primitives.scalars import ZERO_ADDRESS, Address
+from evmesh.node.runtime.platform.cache_folder import VARIABLE as CACHE_VARIABLE
 from evmesh.node.runtime.platform.cache_folder import cache_folder
 from evmesh.node.state.account import decode_account
 from evmesh.node.state.pinned import PIN
-from evmesh.node.storage.shared_database import SharedDatabase
+from evmesh.node.storage.shared_database import SharedDatabase, check_shared
 from evmesh.node.types.blocks import Header, decode_header
 from evmesh.node.types.operations import ORDERS
 
@@ -107,15 +109,32 @@ async def find_block(
     """
     if not fork_cache:
         return await _choose(source, number)
-    cache = fork_cache if isinstance(fork_cache, Path) else cache_folder(CACHE_FOLDER)
-    known = _KnownBlocks(source, number, cache.resolve() if isinstance(fork_cache, Path) else None)
+    own_cache = fork_cache if isinstance(fork_cache, Path) else None
+    known = _KnownBlocks(source, number, own_cache)
     found = None if ask_again else known.read()
-    if found is None:
-        found = await _choose(source, number)
-        known.write(*found)
-    source, header = found
+    source, header = found or await _choose(source, number)
+    try:
+        database = _prepare_cache(own_cache or cache_folder(CACHE_FOLDER), source)
+        if found is None:
+            known.write(source, header)
+    except OSError as error:
+        is_file = isinstance(error, FileExistsError)
+        problem = f"{error.filename} is not a folder" if is_file else system_error_in_words(error)
+        setting = CACHE_VARIABLE if own_cache is None else "--fork-cache"
+        raise BadInput(
+            f"the cache of the other chain's state cannot be used: {problem}",
+            f"set {setting} to a folder that you can write; if the cache is damaged, delete it",
+        ) from None
+    return replace(source, cache=str(database)), header
+
+
+def _prepare_cache(folder: Path, source: Source) -> Path:
+    """Create or check the block's database in the cache, and return its path. Raises OSError."""
+    folder = Path(os.path.realpath(folder))  # before Python 3.13, Path.resolve raises RuntimeError for a loop of links
+    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     name = f"{source.chain_id}-{source.number}-{source.block_hash[2:14]}" + ("" if source.proven else "-unproven")
-    return replace(source, cache=str(cache.resolve() / name)), header
+    check_shared(folder / name)
+    return folder / name
 
 
 async def _choose(source: Source, number: int | None) -> tuple[Source, Header]:
@@ -240,9 +259,8 @@ class _KnownBlocks:
             return None
 
     def write(self, source: Source, header: Header) -> None:
-        """Store the block."""
+        """Store the block. The folder must exist. Raises OSError."""
         if self._is_fixed:
-            self._path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             content = {"chain_id": source.chain_id, "proven": source.proven, "header": header.encode().hex()}
             self._path.write_text(json.dumps(content), "utf-8")
             if self._is_own:

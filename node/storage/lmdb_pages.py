@@ -43,8 +43,11 @@ class _Meta:
     transaction: int
 
 
-def check_file(directory: Path) -> None:
-    """Raise DatabaseCorrupt if the data file is truncated. A missing or empty file is a new database."""
+def check_file(directory: Path, extend: bool = True) -> None:
+    """Raise DatabaseCorrupt if the data file is truncated. A missing or empty file is a new database.
+
+    ``extend``: give a short but valid file its full length, so that the next check is quick.
+    """
     path = directory / DATA_FILE
     if not path.exists() or path.stat().st_size == 0:
         return
@@ -57,7 +60,8 @@ def check_file(directory: Path) -> None:
         if size >= needed:
             return
         _Walk(file.fileno(), path, meta, size).run()
-    os.truncate(path, needed)
+    if extend:
+        os.truncate(path, needed)
 
 
 def extend_to_last_page(data_file: Path, last_page: int, page_size: int) -> None:

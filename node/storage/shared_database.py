@@ -14,6 +14,7 @@ from weakref import WeakValueDictionary
 import lmdb
 
 from evmesh.node.runtime.platform.cache_folder import locked
+from evmesh.node.storage import lmdb_pages
 from evmesh.node.storage.database import DatabaseError
 
 MAP_BYTES: Final = 1 << 34
@@ -98,3 +99,10 @@ def taking_turns(path: Path) -> Iterator[SharedDatabase]:
     """
     with locked(path / TURN_FILE), closing(SharedDatabase(path, writable=True)) as database:
         yield database
+
+
+def check_shared(path: Path) -> None:
+    """Check that ``taking_turns`` can use the database, and create it if necessary. Raises OSError."""
+    with locked(path / TURN_FILE):
+        lmdb_pages.check_file(path, extend=False)  # users commit the file, so it must not change
+        SharedDatabase(path, writable=True).close()

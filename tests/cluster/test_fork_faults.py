@@ -1,5 +1,8 @@
 """The other chain's node is slow, wrong, busy, pruned or silent: values are right or missing, and blocks go on."""
 
+import mmap
+import os
+import shutil
 import threading
 import urllib.request
 from contextlib import suppress
@@ -11,6 +14,7 @@ from evmesh.network import snapshot
 from evmesh.network.client import RpcError
 from evmesh.network.cluster import companion
 from evmesh.network.cluster.run_directory import RunDirectory
+from evmesh.network.failures import BadInput
 from evmesh.network.lab.net import Contract
 from evmesh.network.load.contracts import load_artifact
 from tests.cluster.other_chain import KEY, Relay
@@ -120,3 +124,22 @@ def test_without_regular_blocks_a_transaction_waits_quietly_until_the_other_chai
         assert int(net[0].rpc("evmesh_status")["decided"]["number"], 16) < 10, "no decision for each attempt"
         relay.fault = ""
         net.wait_included(waits, 3)
+
+
+def test_a_cache_that_cannot_be_used_is_named(start_network, origin, tmp_path, monkeypatch):
+    settings = {"nodes": 1, "fork_url": origin[0].url, "fork_block_number": origin[0].block_number()}
+    start_network(fork_cache=str(tmp_path / "damaged"), **settings).close()
+    (data,) = (tmp_path / "damaged").glob("*/data.mdb")
+    shutil.copytree(tmp_path / "damaged", tmp_path / "short")
+    os.truncate(tmp_path / "short" / data.parent.name / data.name, 2 * mmap.PAGESIZE)  # only the root pages are left
+    data.write_text("version https://git-lfs.github.com/spec/v1\n")  # a checkout without Git LFS
+    (tmp_path / "file").touch()
+    (tmp_path / "loop").symlink_to("loop")
+    for name in ("damaged", "short", "file", "loop"):
+        with pytest.raises(BadInput, match=f"cache.*cannot be used.*{name}") as caught:
+            start_network(fork_cache=str(tmp_path / name), **settings)
+        assert "--fork-cache" in caught.value.hint
+    monkeypatch.setenv("EVMESH_CACHE_DIR", str(tmp_path / "file"))
+    with pytest.raises(BadInput, match="cannot be used") as caught:
+        start_network(**settings)
+    assert "EVMESH_CACHE_DIR" in caught.value.hint
