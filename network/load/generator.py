@@ -186,7 +186,7 @@ class Generator:
     ) -> None:
         """Send all transactions and wait for all answers. Calls ``on_begin`` just before the first one.
 
-        Raises Failure if no node tells the senders' nonces.
+        Raises Failure if the senders' nonces cannot be read from any node.
         """
         await self._read_nonces()
         on_begin()
@@ -225,7 +225,7 @@ class Generator:
 
         await asyncio.gather(*map(ask, self._clients))
         if len(problems) == len(self._clients):
-            raise Failure(f"no node tells the senders' nonces ({problems[0]})", "evmesh status shows which nodes run")
+            raise Failure(f"the senders' nonces cannot be read ({problems[0]})", "evmesh status shows which nodes run")
 
     def _next(self, index: int, due: float) -> tuple[Shot, bytes]:
         kind, draw = self._draws[index % len(self._draws)]
