@@ -379,6 +379,14 @@ def report():
     return make_report(shots, watches, 100.0, 2.5, failed=0)
 
 
+def test_a_load_that_ends_early_does_not_count_unanswered_transactions_as_refused():
+    answered, refused, waiting = (Shot(index, "transfers", 0, 0, 100.0, index, f"0x{index}") for index in range(3))
+    answered.acknowledged, refused.refusal = 100.1, "txpool is full"
+    watch = ChainWatch(LoadClient(None, Target("n0", "")))
+    report = make_report([answered, refused, waiting], [watch], 100.0, 3, failed=None)
+    assert (report.sent, report.refused, report.lost, report.complete) == (2, 1, None, False)
+
+
 def test_a_report_counts_from_the_due_moment(report):
     assert (report.sent, report.accepted, report.included, report.final, report.lost) == (4, 3, 3, 2, 0)
     assert report.included_ms == Latency(3, mean=1266.7, p50=1200.0, p90=1600.0, p95=1600.0, p99=1600.0, max=1600.0)
