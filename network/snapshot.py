@@ -37,6 +37,7 @@ from evmesh.network.provision import choose_links, choose_places
 from evmesh.node.chain.pinned_facts import FACTS_FOLDER
 from evmesh.node.pool_journal import FILE_NAME as JOURNAL_FILE
 from evmesh.node.storage import schema
+from evmesh.node.storage.database import DatabaseError
 from evmesh.node.storage.lmdb_database import LmdbDatabase
 from evmesh.node.storage.shared_database import SharedDatabase
 from evmesh.node.types.blocks import decode_header
@@ -125,11 +126,11 @@ def _write(file: IO[bytes], run: RunDirectory, network: NetworkFile, copies: Pat
 
 def _copy_remote(folder: Path, copy: Path) -> None:
     """What was read of another chain's state. URLs and headers may hold keys, so they stay behind."""
-    facts = SharedDatabase(folder / FACTS_FOLDER)
     try:
-        facts.copy(copy)
-    finally:
-        facts.close()
+        with contextlib.closing(SharedDatabase(folder / FACTS_FOLDER)) as facts:
+            facts.copy(copy)
+    except DatabaseError as error:
+        raise Failure(str(error), "if it is damaged, restore it from a copy; if the disk is full, free space") from None
     replace(Source.read(folder), urls=(), headers=(), cache="").write(copy)
 
 

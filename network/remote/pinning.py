@@ -36,7 +36,7 @@ from evmesh.node.runtime.platform.cache_folder import VARIABLE as CACHE_VARIABLE
 from evmesh.node.runtime.platform.cache_folder import cache_folder
 from evmesh.node.state.account import decode_account
 from evmesh.node.state.pinned import PIN
-from evmesh.node.storage.shared_database import SharedDatabase, check_shared
+from evmesh.node.storage.shared_database import SharedDatabase, taking_turns
 from evmesh.node.types.blocks import Header, decode_header
 from evmesh.node.types.operations import ORDERS
 
@@ -133,8 +133,8 @@ def _prepare_cache(folder: Path, source: Source) -> Path:
     folder = Path(os.path.realpath(folder))  # before Python 3.13, Path.resolve raises RuntimeError for a loop of links
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     name = f"{source.chain_id}-{source.number}-{source.block_hash[2:14]}" + ("" if source.proven else "-unproven")
-    check_shared(folder / name)
-    return folder / name
+    with taking_turns(folder / name, check=True):
+        return folder / name
 
 
 async def _choose(source: Source, number: int | None) -> tuple[Source, Header]:

@@ -31,8 +31,8 @@ _OPEN: Final[WeakValueDictionary[Path, Any]] = WeakValueDictionary()
 class SharedDatabase:
     """The database in a folder. Raises DatabaseError if it cannot be opened."""
 
-    def __init__(self, path: Path, writable: bool = False) -> None:
-        """``writable``: create the database if it does not exist."""
+    def __init__(self, path: Path, writable: bool = False, check: bool = True) -> None:
+        """``writable``: create the database if it does not exist. ``check``: refuse a truncated file."""
         self._path = path.resolve()
         self._environment: Any = _OPEN.get(self._path)
         if self._environment is not None:
@@ -40,11 +40,14 @@ class SharedDatabase:
         try:
             if writable:
                 path.mkdir(mode=0o700, parents=True, exist_ok=True)
-            self._environment = _OPEN[self._path] = lmdb.open(
+            environment = lmdb.open(
                 bytes(path), map_size=MAP_BYTES, readonly=not writable, create=writable, max_readers=READERS_MAX
             )
+            if check:
+                _check_file(environment, path)
         except (lmdb.Error, OSError) as error:
-            raise DatabaseError(f"{path} cannot be opened: {error}") from None
+            raise DatabaseError(f"{path} cannot be opened: {getattr(error, 'strerror', None) or error}") from None
+        self._environment = _OPEN[self._path] = environment
 
     def _begin(self, write: bool = False) -> Any:
         """A transaction of LMDB."""
@@ -91,18 +94,22 @@ class SharedDatabase:
         self._environment = None
 
 
+def _check_file(environment: Any, path: Path) -> None:
+    """Close the environment and raise DatabaseCorrupt if its file is truncated, because a read would raise SIGBUS."""
+    try:
+        with environment.begin():  # while it lasts, a writer cannot reuse the pages that the check reads
+            lmdb_pages.check_file(path, extend=False)  # only the writer may change the file's length
+    except OSError:
+        environment.close()
+        raise
+
+
 @contextmanager
-def taking_turns(path: Path) -> Iterator[SharedDatabase]:
+def taking_turns(path: Path, check: bool = False) -> Iterator[SharedDatabase]:
     """Open a database that several processes write, one process at a time. Raises DatabaseError.
 
     On macOS a killed writer keeps LMDB's lock until all processes have closed the database. So none keeps it open.
+    ``check``: refuse a truncated file. That can read the whole file, so it is for the first turn only.
     """
-    with locked(path / TURN_FILE), closing(SharedDatabase(path, writable=True)) as database:
+    with locked(path / TURN_FILE), closing(SharedDatabase(path, writable=True, check=check)) as database:
         yield database
-
-
-def check_shared(path: Path) -> None:
-    """Check that ``taking_turns`` can use the database, and create it if necessary. Raises OSError."""
-    with locked(path / TURN_FILE):
-        lmdb_pages.check_file(path, extend=False)  # users commit the file, so it must not change
-        SharedDatabase(path, writable=True).close()

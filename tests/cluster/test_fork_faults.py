@@ -5,7 +5,7 @@ import os
 import shutil
 import threading
 import urllib.request
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 
 import pytest
@@ -143,3 +143,13 @@ def test_a_cache_that_cannot_be_used_is_named(start_network, origin, tmp_path, m
     with pytest.raises(BadInput, match="cannot be used") as caught:
         start_network(**settings)
     assert "EVMESH_CACHE_DIR" in caught.value.hint
+
+
+def test_a_truncated_copy_of_the_state_is_named(origin, shell, tmp_path):
+    with closing(shell.up("--nodes", "1", "--fork-url", origin[0].url, "--no-fork-cache")) as network:
+        shell.json("down", network.name)
+        os.truncate(Path(network.run_dir, "remote", "facts", "data.mdb"), 2 * mmap.PAGESIZE)
+        save = ("snapshot", "save", str(tmp_path / "saved"), "--network", network.name)
+        for words in (save, ("up", "-d", "--resume", "--name", network.name)):
+            code, _, err = shell.run(*words)
+            assert (code, "the database is damaged" in err, "Traceback" in err) == (1, True, False), err
