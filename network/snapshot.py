@@ -130,7 +130,8 @@ def _copy_remote(folder: Path, copy: Path) -> None:
         with contextlib.closing(SharedDatabase(folder / FACTS_FOLDER)) as facts:
             facts.copy(copy)
     except DatabaseError as error:
-        raise Failure(str(error), "if it is damaged, restore it from a copy; if the disk is full, free space") from None
+        hint = "restore a damaged database from a backup, or free some space if the disk is full"
+        raise Failure(str(error), hint) from None
     replace(Source.read(folder), urls=(), headers=(), cache="").write(copy)
 
 

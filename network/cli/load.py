@@ -113,31 +113,34 @@ def load(
     if behind:
         out.progress(f"warning: the senders' ether or the contracts have not reached {behind}")
     targets = [Target(client.name, client.url) for client in clients]
-    playing = _BackgroundPlan(run, faults)
-    reports: list[Report] = []
+    background = _BackgroundPlan(run, faults)
+    reports: list[Report] = []  # carry_out puts its report here even if it cannot return it
     try:
-        with progress("load", pace.count, quiet=as_json) as bar, playing.in_thread():
+        with progress("load", pace.count, quiet=as_json) as bar, background.in_thread():
 
             def show_count(what: str, count: int) -> None:
                 companion.require_not_stopped(run)
                 bar.at(count, "sent" if what == "sent" else "final")
 
-            listeners = (show_count, playing.begin, reports.append)
+            listeners = (show_count, background.begin, reports.append)
             work = carry_out(targets, accounts, draws, network.chain_id, pace, settle_seconds, *listeners)
             with asyncio.Runner() as runner:
                 report = interrupts.run(runner, work)
-    except (KeyboardInterrupt, Failure):  # the load may have run for hours
+    except (KeyboardInterrupt, Failure):  # show what was measured: the load may have run for hours
         if reports and reports[0].sent:
-            _publish(out, reports[0], playing, plot_file)
+            _publish(out, reports[0], background, plot_file)
         raise
-    all_is_written = _publish(out, report, playing, plot_file)
+    chart_is_lost = not _publish(out, report, background, plot_file)
     _judge(run, clients, report, behind)
-    if not all_is_written:
+    if chart_is_lost:
         raise Failure("all transactions are final, but the chart was not written", "choose another file with --plot")
 
 
 class _BackgroundPlan:
-    """Runs a plan of faults during the load. ``marks``: its steps, for the chart. ``problems``: those that failed."""
+    """Runs a plan of faults in another thread during the load.
+
+    ``marks``: the steps so far, for the chart. ``problems``: a message for each step that failed.
+    """
 
     def __init__(self, run: RunDirectory, plan: Plan) -> None:
         self._run = run
@@ -149,7 +152,7 @@ class _BackgroundPlan:
 
     @contextmanager
     def in_thread(self) -> Iterator[None]:
-        """After the block, wait for the rest of the plan. After an exception, end its faults at once."""
+        """Start the thread. When the block ends, wait for the plan; if the block raises, end the faults at once."""
         with ThreadPoolExecutor(1, "plan") as pool:
             try:
                 playing = pool.submit(self._play)
@@ -161,7 +164,7 @@ class _BackgroundPlan:
         playing.result()
 
     def begin(self) -> None:
-        """The plan's times count from now."""
+        """Start the plan. Its times count from now."""
         self._begun.set()
 
     def _play(self) -> None:

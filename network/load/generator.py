@@ -209,7 +209,7 @@ class Generator:
             await asyncio.gather(*under_way, return_exceptions=True)
 
     async def _read_nonces(self) -> None:
-        """Take the highest nonce that a node knows for each sender, because a node that is cut off has old ones."""
+        """Ask all nodes for each sender's nonce and take the highest, because a node that is cut off has old ones."""
         problems = []
 
         async def ask(client: LoadClient) -> None:

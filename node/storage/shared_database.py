@@ -95,9 +95,9 @@ class SharedDatabase:
 
 
 def _check_file(environment: Any, path: Path) -> None:
-    """Close the environment and raise DatabaseCorrupt if its file is truncated, because a read would raise SIGBUS."""
+    """Close the environment and raise DatabaseCorrupt if its file is truncated, because a read would cause SIGBUS."""
     try:
-        with environment.begin():  # while it lasts, a writer cannot reuse the pages that the check reads
+        with environment.begin():  # an open read transaction keeps writers from reusing the pages that are checked
             lmdb_pages.check_file(path, extend=False)  # only the writer may change the file's length
     except OSError:
         environment.close()
@@ -109,7 +109,7 @@ def taking_turns(path: Path, check: bool = False) -> Iterator[SharedDatabase]:
     """Open a database that several processes write, one process at a time. Raises DatabaseError.
 
     On macOS a killed writer keeps LMDB's lock until all processes have closed the database. So none keeps it open.
-    ``check``: refuse a truncated file. That can read the whole file, so it is for the first turn only.
+    ``check``: refuse a truncated file. The check may read the whole file, so ask for it only at a network's start.
     """
     with locked(path / TURN_FILE), closing(SharedDatabase(path, writable=True, check=check)) as database:
         yield database
