@@ -26,11 +26,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import IO, Any, Final
 
+from evmesh.network import archives
 from evmesh.network.cluster import companion, node_disk, run_directory, standstill
 from evmesh.network.cluster.fault_board import read_board
 from evmesh.network.cluster.process import locked
 from evmesh.network.cluster.run_directory import REMOTE_FOLDER, NetworkFile, RunDirectory
-from evmesh.network.failures import BadInput, Failure
+from evmesh.network.failures import BadInput, Failure, system_error_in_words
 from evmesh.network.fork_source import SOURCE_FILE, Source
 from evmesh.network.manifest import Manifest
 from evmesh.network.provision import choose_links, choose_places
@@ -165,9 +166,16 @@ def load(source: Path, name: str | None, port: int | None, p2p_port: int | None)
     with _opened(source) as archive:
         about = _about(archive, source)
         wanted = name or _free_name(str(about["name"]))
-        with run_directory.creating(wanted) as run:
-            _extract(archive, run, source)
-            _settle(run, port, p2p_port)
+        try:
+            with run_directory.creating(wanted) as run:
+                _extract(archive, run, source)
+                archives.check_end(archive)
+                _settle(run, port, p2p_port)
+        except archives.DAMAGE:  # gzip's error is an OSError, too
+            raise
+        except OSError as error:
+            hint = f"check the free space and the permissions of {run_directory.state_home()}"
+            raise Failure(f"cannot unpack {source}: {system_error_in_words(error)}", hint) from None
     return run
 
 
@@ -176,8 +184,12 @@ def _opened(source: Path) -> Iterator[tarfile.TarFile]:
     try:
         with tarfile.open(source, "r:gz") as archive:
             yield archive
-    except (OSError, EOFError, tarfile.TarError) as error:
-        raise BadInput(f"{source} cannot be read: {error}", "it must be a file from evmesh snapshot save") from None
+    except archives.DAMAGE as error:
+        hint = "it is damaged, or it is not from evmesh snapshot save; try another copy"
+        raise BadInput(f"{source} cannot be read: {error}", hint) from None
+    except OSError as error:
+        hint = "name a file from evmesh snapshot save"
+        raise BadInput(f"{source} cannot be read: {error.strerror or error}", hint) from None
 
 
 def _about(archive: tarfile.TarFile, source: Path) -> dict[str, Any]:

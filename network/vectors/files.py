@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import gzip
 import tarfile
-import zlib
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import IO, Final
 
+from evmesh.network import archives
 from evmesh.network.vectors.fields import FixtureError
 
 FILE_BYTES_MAX: Final = 512 * 2**20
@@ -80,7 +79,8 @@ def _archive(path: Path, wanted: Wanted) -> Iterator[tuple[str, bytes]]:
                 if len(found) != entry.size:
                     raise FixtureError(f"{path}/{name}", "", "", f"truncated: {len(found)} of {entry.size} bytes")
                 yield name, found
-    except (tarfile.TarError, gzip.BadGzipFile, EOFError, zlib.error) as error:
+            archives.check_end(tar)
+    except archives.DAMAGE as error:
         raise FixtureError(str(path), "", "", f"not a whole tar archive: {error}") from None
     except OSError as error:
         raise FixtureError(str(path), "", "", f"cannot be read: {error.strerror or error}") from None

@@ -2,6 +2,9 @@
 
 import io
 import json
+import random
+import resource
+import shutil
 import stat
 import tarfile
 
@@ -62,6 +65,53 @@ def test_nothing_is_written_over(saved):
 def test_a_missing_folder_is_named(saved, tmp_path):
     with pytest.raises(Failure, match=r"cannot write .*none.file: No such file"):
         snapshot.save(saved[0], tmp_path / "none" / "file")
+
+
+def stored_bytes(run):
+    """The content of the files that loading does not adapt."""
+    files = (path for path in run.path.rglob("*") if path.suffix in (".mdb", ".key", ".keys", ".seed"))
+    return {path.relative_to(run.path): path.read_bytes() for path in (*files, run.genesis_file)}
+
+
+def test_a_changed_bit_never_gives_another_network(saved, tmp_path):
+    whole, expected = saved[1].read_bytes(), stored_bytes(snapshot.load(saved[1], "whole", 0, 0))
+    chance, refused = random.Random(1), 0
+    for _ in range(60):
+        damaged = bytearray(whole)
+        damaged[chance.randrange(len(whole))] ^= 1 << chance.randrange(8)
+        (tmp_path / "damaged").write_bytes(damaged)
+        try:
+            run = snapshot.load(tmp_path / "damaged", "damaged", 0, 0)
+        except BadInput:
+            refused += 1
+        else:  # some bits have no effect, such as those of the time in gzip's header
+            assert stored_bytes(run) == expected
+            shutil.rmtree(run.path)
+    assert refused > 30
+    assert {run.name for run in run_directory.all_runs()} == {"first", "whole"}
+
+
+@pytest.mark.parametrize("damage", [lambda whole: whole[:-1], lambda whole: whole[:-8] + bytes(4) + whole[-4:]])
+def test_damage_is_named(saved, damage):
+    saved[1].write_bytes(damage(saved[1].read_bytes()))
+    with pytest.raises(BadInput, match="damaged"):
+        snapshot.load(saved[1], None, 0, 0)
+
+
+def test_a_failed_write_is_not_blamed_on_the_snapshot(saved):
+    before = resource.getrlimit(resource.RLIMIT_FSIZE)
+    resource.setrlimit(resource.RLIMIT_FSIZE, (100, before[1]))
+    try:
+        with pytest.raises(Failure, match=r"cannot unpack .*: File too large"):
+            snapshot.load(saved[1], None, 0, 0)
+    finally:
+        resource.setrlimit(resource.RLIMIT_FSIZE, before)
+    assert [run.name for run in run_directory.all_runs()] == ["first"]
+
+
+def test_a_missing_file_is_named(tmp_path):
+    with pytest.raises(BadInput, match="none cannot be read: No such file"):
+        snapshot.load(tmp_path / "none", None, 0, 0)
 
 
 def archive(path, members):
