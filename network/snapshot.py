@@ -69,14 +69,16 @@ def save(run: RunDirectory, target: Path) -> dict[str, Any]:
                 if (run.database_dir(node.name) / "data.mdb").exists():
                     node_disk.copy_database(run, node.name, copies / node.name, stopped=True)
                 if (run.database_dir(node.name) / JOURNAL_FILE).exists():
+                    (copies / node.name).mkdir(mode=0o700, exist_ok=True)
                     shutil.copyfile(run.database_dir(node.name) / JOURNAL_FILE, copies / node.name / JOURNAL_FILE)
             for source in sorted((run.path / REMOTE_FOLDER).rglob(SOURCE_FILE), key=lambda path: len(path.parts)):
                 _copy_remote(source.parent, copies / source.parent.relative_to(run.path))
+        with_database = [node.name for node in network.nodes if (copies / node.name / "data.mdb").exists()]
         about = {
             "format": FORMAT,
             "name": network.name,
             "saved_ms": time.time_ns() // 1_000_000,
-            "heads": {node.name: _head(copies / node.name) for node in network.nodes if (copies / node.name).exists()},
+            "heads": {name: _head(copies / name) for name in with_database},
         }
         partial = target.with_name(target.name + ".partial")
         try:

@@ -15,7 +15,7 @@ from evmesh.network.failures import Busy, Failure
 from evmesh.network.patience import patient
 from evmesh.node.runtime.platform import limits
 from evmesh.node.storage import schema
-from evmesh.node.storage.database import Batch, Database, DatabaseLocked
+from evmesh.node.storage.database import Batch, Database, DatabaseCorrupt, DatabaseLocked
 from evmesh.node.storage.lmdb_locks import release_locks
 from evmesh.node.types.engines import ENGINES
 
@@ -75,16 +75,21 @@ def copy_database(run: RunDirectory, node: str, target: Path, stopped: bool = Fa
     """
     import lmdb  # not at the top: each start of a network imports this module, and few break a disk
 
+    from evmesh.node.storage.lmdb_pages import check_opened  # not at the top, for the same reason
+
     target.mkdir(mode=0o700, exist_ok=True)
     try:
         source = bytes(run.database_dir(node))
         with lmdb.open(source, readonly=True, create=False, lock=not stopped) as environment:
+            check_opened(environment, run.database_dir(node))
             last_commit = environment.info()["last_txnid"]
             environment.copy(bytes(target), compact=True)  # type: ignore[arg-type]  # it takes bytes, too
             if stopped and environment.info()["last_txnid"] != last_commit:
                 raise Failure(
                     f"{node} wrote to its database during the copy", "another command has resumed it; try again"
                 )
+    except DatabaseCorrupt as error:
+        raise Failure(error.with_advice()) from None
     except lmdb.Error as error:
         raise Failure(f"{node}'s database cannot be copied: {error}") from None
 
@@ -122,6 +127,8 @@ def _open(run: RunDirectory, node: str) -> closing[Database]:
     while True:
         try:
             return closing(LmdbDatabase(run.database_dir(node)))
+        except DatabaseCorrupt as error:
+            raise Failure(error.with_advice()) from None
         except DatabaseLocked as locked:  # a process that was just killed may not have closed its files yet
             if time.monotonic() > deadline:
                 raise Busy(f"{node}'s database is in use", "stop the node first", path=str(locked.filename)) from None

@@ -26,6 +26,7 @@ from evmesh.node.runtime.runtime import Runtime
 from evmesh.node.runtime.transport import ConnectionLost
 from evmesh.node.state.account import Account, decode_account
 from evmesh.node.state.pinned import AS_PINNED, NotHere
+from evmesh.node.storage.database import DatabaseError
 from evmesh.node.storage.shared_database import SharedDatabase
 from evmesh.node.types.decisions import Start, decode_start
 
@@ -98,9 +99,9 @@ class PinnedFacts:
             facts = folder / block_hash.hex() / FACTS_FOLDER
             if not facts.is_dir():
                 return None
-            return cls(SharedDatabase(facts), FetchingProcess(folder, runtime, block_hash), block_hash)
+            return cls(_open_facts(facts), FetchingProcess(folder, runtime, block_hash), block_hash)
 
-        return cls(SharedDatabase(folder / FACTS_FOLDER), FetchingProcess(folder, runtime), open_other=open_other)
+        return cls(_open_facts(folder / FACTS_FOLDER), FetchingProcess(folder, runtime), open_other=open_other)
 
     def of(self, block_hash: Hash32) -> PinnedFacts:
         """The facts about the pinned block with this hash.
@@ -163,6 +164,13 @@ class PinnedFacts:
         if not isinstance(self._fetcher, FetchingProcess):
             raise CannotFetch("no process can pin another block here")
         return await self._fetcher.start_again(url, number)
+
+
+def _open_facts(folder: Path) -> SharedDatabase:
+    try:
+        return SharedDatabase(folder)
+    except DatabaseError as error:  # all nodes share these facts, so none can sync them from another
+        raise DatabaseError(f"{error}. If it is lost or damaged, restore it from a backup, or fork again") from None
 
 
 def read_door(folder: Path) -> dict[str, Any]:

@@ -13,7 +13,7 @@ import errno
 import os
 import struct
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.storage.database import DatabaseCorrupt
@@ -62,6 +62,16 @@ def check_file(directory: Path, extend: bool = True) -> None:
         _Walk(file.fileno(), path, meta, size).run()
     if extend:
         os.truncate(path, needed)
+
+
+def check_opened(environment: Any, directory: Path) -> None:
+    """As ``check_file``, for a database that another process may write. Closes the environment if the check fails."""
+    try:
+        with environment.begin():  # an open read transaction keeps writers from reusing the pages that are checked
+            check_file(directory, extend=False)  # only the writer may change the file's length
+    except OSError:
+        environment.close()
+        raise
 
 
 def extend_to_last_page(data_file: Path, last_page: int, page_size: int) -> None:

@@ -44,7 +44,7 @@ class SharedDatabase:
                 bytes(path), map_size=MAP_BYTES, readonly=not writable, create=writable, max_readers=READERS_MAX
             )
             if check:
-                _check_file(environment, path)
+                lmdb_pages.check_opened(environment, path)
         except (lmdb.Error, OSError) as error:
             raise DatabaseError(f"{path} cannot be opened: {getattr(error, 'strerror', None) or error}") from None
         self._environment = _OPEN[self._path] = environment
@@ -92,16 +92,6 @@ class SharedDatabase:
     def close(self) -> None:
         """Release the files, unless other objects of this process use them."""
         self._environment = None
-
-
-def _check_file(environment: Any, path: Path) -> None:
-    """Close the environment and raise DatabaseCorrupt if its file is truncated, because a read would cause SIGBUS."""
-    try:
-        with environment.begin():  # an open read transaction keeps writers from reusing the pages that are checked
-            lmdb_pages.check_file(path, extend=False)  # only the writer may change the file's length
-    except OSError:
-        environment.close()
-        raise
 
 
 @contextmanager

@@ -80,6 +80,7 @@ LAZY_IMPORTS: dict[tuple[str, str], str] = {
     ("node.datadir", "node.rpc.engine_port"): "only a consensus client needs the Engine API",
     ("network.cluster.node_disk", "lmdb"): "only a fault of a disk opens a node's database",
     ("network.cluster.node_disk", "node.storage.lmdb_database"): "the same",
+    ("network.cluster.node_disk", "node.storage.lmdb_pages"): "the same",
     ("network.cluster.companion", "node.chain.pinned_facts"): "only a network on another chain's state needs it",
     ("network.lab.web3_door", "web3"): "not a dependency: only who asks for it needs it, and it takes long to load",
     ("network.python_reference", "pytest_evmesh"): "it needs pytest, which whoever installs evmesh may not have",

@@ -153,3 +153,4 @@ def test_a_truncated_copy_of_the_state_is_named(origin, shell, tmp_path):
         for words in (save, ("up", "-d", "--resume", "--name", network.name)):
             code, _, err = shell.run(*words)
             assert (code, "the database is damaged" in err, "Traceback" in err) == (1, True, False), err
+            assert "from a backup" in err

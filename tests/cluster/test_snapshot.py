@@ -124,7 +124,7 @@ def test_a_snapshot_is_refused_if_a_node_writes_during_the_copy(own_cluster, mon
                     own_cluster.json("resume", name)
                 wait_height(own_cluster.clients[0], own_cluster.clients[0].block_number() + 1, 30)
 
-            yield SimpleNamespace(copy=copy, info=environment.info)
+            yield SimpleNamespace(copy=copy, info=environment.info, begin=environment.begin)
 
     monkeypatch.setattr(lmdb, "open", open_and_resume)
     with pytest.raises(Failure, match="n0 wrote to its database"):

@@ -2,6 +2,8 @@
 
 import io
 import json
+import mmap
+import os
 import random
 import resource
 import shutil
@@ -11,7 +13,7 @@ import tarfile
 import pytest
 
 from evmesh.network import snapshot
-from evmesh.network.cluster import run_directory
+from evmesh.network.cluster import node_disk, run_directory
 from evmesh.network.failures import BadInput, Busy, Failure
 from evmesh.node.storage.database import Batch
 from evmesh.node.storage.lmdb_database import LmdbDatabase
@@ -65,6 +67,26 @@ def test_nothing_is_written_over(saved):
 def test_a_missing_folder_is_named(saved, tmp_path):
     with pytest.raises(Failure, match=r"cannot write .*none.file: No such file"):
         snapshot.save(saved[0], tmp_path / "none" / "file")
+
+
+def test_waiting_transactions_are_saved_without_a_database(saved, tmp_path):
+    run = saved[0]
+    (run.database_dir("n0") / "data.mdb").unlink()  # the manual's advice for a damaged database
+    (run.database_dir("n0") / "transactions.rlp").write_bytes(b"waiting")
+    assert snapshot.save(run, tmp_path / "second")["heads"] == {}
+    again = snapshot.load(tmp_path / "second", None, 0, 0)
+    assert [(path.name, path.read_bytes()) for path in again.database_dir("n0").iterdir()] == [
+        ("transactions.rlp", b"waiting")
+    ]
+
+
+@pytest.mark.parametrize("use", [snapshot.save, lambda run, _: node_disk.tear_log(run, "n0")], ids=["save", "tear"])
+def test_a_truncated_database_is_named(saved, tmp_path, use):
+    run = saved[0]
+    os.truncate(run.database_dir("n0") / "data.mdb", 2 * mmap.PAGESIZE)
+    with pytest.raises(Failure, match=r"the database is damaged: .* Restore .*n0/db/data.mdb from a copy"):
+        use(run, tmp_path / "second")
+    assert not (tmp_path / "second").exists()
 
 
 def stored_bytes(run):
