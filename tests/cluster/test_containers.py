@@ -248,7 +248,9 @@ def test_sends_through_different_containers_share_a_nonce_only_across_a_split(mo
         assert len(set(threads.map(lambda index: net.send(node=index % 4), range(16)))) == 16
         net.split([0, 1])
         monkeypatch.setattr(net, "_wait", lambda *_: pytest.fail("it waited"))
-        assert net.send(2, node=0) == net.send(2, node=2)
+        # The hashes can differ: if one side is a block ahead, it suggests another fee.
+        sent = [net[node].rpc("eth_getTransactionByHash", net.send(2, node=node)) for node in (0, 2)]
+        assert [transaction["nonce"] for transaction in sent] == ["0x0", "0x0"]
 
 
 def test_faults_in_containers_can_follow_each_other():

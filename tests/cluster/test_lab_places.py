@@ -145,7 +145,8 @@ def test_a_send_estimates_gas_after_the_earlier_transactions(net):
 
 def test_a_send_does_not_wait_for_gossip_that_cannot_come(net, capsys):
     net.split([0, 1])
-    assert net.send(node=0) == net.send(node=2)  # the same nonce on both sides
+    sent = [net[node].rpc("eth_getTransactionByHash", net.send(node=node)) for node in (0, 2)]
+    assert [transaction["nonce"] for transaction in sent] == ["0x0", "0x0"]
     net.kill(2)
     net.send(node=3)
     assert "warning" not in capsys.readouterr().err  # a wait would have ended with one
