@@ -8,15 +8,15 @@ import zlib
 from typing import Final
 
 DAMAGE: Final = (tarfile.TarError, gzip.BadGzipFile, EOFError, zlib.error)
-"""What reading a damaged archive raises."""
+"""The errors that a damaged archive causes."""
 PADDING_BYTES_MAX: Final = 16 * 2**20
 
 
 def check_end(archive: tarfile.TarFile) -> None:
     """Read what follows the last member. Raises one of DAMAGE.
 
-    ``tarfile`` stops before gzip's checksum, and it takes a damaged header for the end of the archive.
+    ``tarfile`` stops before gzip's checksum, and it mistakes a damaged header for the end of the archive.
     """
     rest = archive.fileobj.read(PADDING_BYTES_MAX + 1)
     if any(rest[: tarfile.BLOCKSIZE]) or len(rest) > PADDING_BYTES_MAX:
-        raise tarfile.ReadError("more data follows the last file that can be read")
+        raise tarfile.ReadError("a header is damaged, or there is data after the end of the archive")

@@ -173,7 +173,7 @@ def load(source: Path, name: str | None, port: int | None, p2p_port: int | None)
                 _extract(archive, run, source)
                 archives.check_end(archive)
                 _settle(run, port, p2p_port)
-        except archives.DAMAGE:  # gzip's error is an OSError, too
+        except archives.DAMAGE:  # leave these to _opened, although BadGzipFile is an OSError
             raise
         except OSError as error:
             hint = f"check the free space and the permissions of {run_directory.state_home()}"

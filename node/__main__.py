@@ -239,7 +239,7 @@ def _carry_on(make: Callable[[], Service], runtime: Runtime, log: Log) -> int:
     except DatabaseLocked as error:
         return _refused(str(error), BUSY)
     except DatabaseCorrupt as error:
-        return _refused(error.with_advice(), FAILED)
+        return _refused(error.message_with_advice(), FAILED)
     except CorruptDatabase as error:
         return _refused(str(error), FAILED)
     except OSError as error:  # errors of the database, too

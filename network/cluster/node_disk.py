@@ -89,7 +89,7 @@ def copy_database(run: RunDirectory, node: str, target: Path, stopped: bool = Fa
                     f"{node} wrote to its database during the copy", "another command has resumed it; try again"
                 )
     except DatabaseCorrupt as error:
-        raise Failure(error.with_advice()) from None
+        raise Failure(error.message_with_advice()) from None
     except lmdb.Error as error:
         raise Failure(f"{node}'s database cannot be copied: {error}") from None
 
@@ -128,7 +128,7 @@ def _open(run: RunDirectory, node: str) -> closing[Database]:
         try:
             return closing(LmdbDatabase(run.database_dir(node)))
         except DatabaseCorrupt as error:
-            raise Failure(error.with_advice()) from None
+            raise Failure(error.message_with_advice()) from None
         except DatabaseLocked as locked:  # a process that was just killed may not have closed its files yet
             if time.monotonic() > deadline:
                 raise Busy(f"{node}'s database is in use", "stop the node first", path=str(locked.filename)) from None

@@ -170,7 +170,8 @@ def _open_facts(folder: Path) -> SharedDatabase:
     try:
         return SharedDatabase(folder)
     except DatabaseError as error:  # all nodes share these facts, so none can sync them from another
-        raise DatabaseError(f"{error}. If it is lost or damaged, restore it from a backup, or fork again") from None
+        advice = "If the folder is lost or damaged, restore it from a backup, or start a new network"
+        raise DatabaseError(f"{error}. {advice}") from None
 
 
 def read_door(folder: Path) -> dict[str, Any]:

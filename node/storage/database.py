@@ -30,8 +30,8 @@ class DatabaseLocked(DatabaseError):
 class DatabaseCorrupt(DatabaseError):
     """The files are not a database, or parts of them are missing. ``filename``: the file with the data."""
 
-    def with_advice(self) -> str:
-        """The problem and what a user can do about it, if the database is a node's own."""
+    def message_with_advice(self) -> str:
+        """The problem and what a user can do about it, for a database that belongs to one node."""
         alternative = "Or delete it if other nodes have the chain: the node then syncs from them"
         return f"{self.strerror}. Restore {self.filename} from a copy. {alternative}"
 
