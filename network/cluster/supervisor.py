@@ -161,9 +161,10 @@ class Supervisor:
         self.watching = True
         lines = ConsoleLines(self.run, explain) if self.run.network().dev else None
         while True:
-            codes = {event["pid"]: event["code"] for event in (self._server.ended(0.25) if self._server else ())}
             if self._server is None:
                 time.sleep(0.25)
+            else:
+                self._server.ended(0.25)  # returns at once when a node ends
             process.reap()
             for line in lines.new() if lines is not None else ():
                 if console or not line.startswith(SAYS):
@@ -173,7 +174,8 @@ class Supervisor:
             stopped = companion.is_stopped(self.run)
             for name, pid in known.items():
                 if now.get(name) != pid and not stopped:
-                    self._report(f"{name} stopped{exit_words(codes.get(pid))}; evmesh restart {name} starts it again")
+                    code = self._server.exit_code(pid) if self._server else None
+                    self._report(f"{name} stopped{exit_words(code)}; evmesh restart {name} starts it again")
             for name, pid in now.items():
                 if known.get(name) != pid:
                     self._report(f"{name} is running again (pid {pid})")

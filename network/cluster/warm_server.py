@@ -10,6 +10,7 @@ import json
 import os
 import selectors
 import subprocess
+import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final
@@ -22,6 +23,7 @@ from evmesh.node.runtime.own_program import own_program
 DEFAULT_ENTRY: Final = "evmesh.network.faults.node_program:run"
 BUSY_SECONDS: Final = 600.0
 """More than compiling the EVM takes on a slow or emulated machine."""
+_EXIT_CODE_SECONDS: Final = 5.0
 _LOG_TAIL_LINES: Final = 15
 
 
@@ -48,6 +50,8 @@ class WarmServer:
         self._buffer = b""
         self._used = False
         self._events: list[dict[str, Any]] = []
+        self._exit_codes: dict[int, int | None] = {}
+        """The server's processes by pid. None until the server reports the end."""
         self.report: Callable[[str], None] = lambda line: None
         """Called with a message if something takes long in the server."""
 
@@ -80,6 +84,16 @@ class WarmServer:
         found = [event for event in self._events if event["op"] == "exited"]
         self._events = [event for event in self._events if event["op"] != "exited"]
         return found
+
+    def exit_code(self, pid: int) -> int | None:
+        """The exit code of a process that has ended. None if the server did not start it, or does not report in time.
+
+        It waits, because other processes can see the end before the server reports it.
+        """
+        deadline = time.monotonic() + patient(_EXIT_CODE_SECONDS)
+        while pid in self._exit_codes and self._exit_codes[pid] is None and time.monotonic() < deadline:
+            self._read(0.05)
+        return self._exit_codes.pop(pid, None)
 
     def detach(self) -> None:
         """End the server, and leave its nodes running."""
@@ -124,6 +138,8 @@ class WarmServer:
             event = json.loads(line)
             if event["op"] == "busy":
                 self.report(event["line"])
+            else:
+                self._exit_codes[event["pid"]] = event.get("code")
             self._events.append(event)
 
     def _broken(self) -> Failure:

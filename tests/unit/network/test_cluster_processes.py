@@ -212,7 +212,32 @@ def test_watch_reports_a_node_that_ended_before_it_began(make_run, stand_in, sup
     supervisor = supervisor_of(run)
     process.kill_all(supervisor.start(stand_in()).values())
     assert supervisor.watch(RunStacks(run)) == ["n0", "n1"]
-    assert [line.split()[:2] for line in supervisor_of.said] == [["n0", "stopped"], ["n1", "stopped"]]
+    assert [line.partition(";")[0] for line in supervisor_of.said] == [
+        "n0 stopped (killed by signal 9)",
+        "n1 stopped (killed by signal 9)",
+    ]
+
+
+def test_watch_waits_for_the_exit_code_from_a_late_fork_server(make_run, stand_in, supervisor_of, monkeypatch):
+    run = make_run()
+    supervisor, server = supervisor_of(run), stand_in()
+    records = supervisor.start(server)
+    late = record_of(server._process.pid, 0, 0)
+    send_signal(late, signal.SIGSTOP)
+    wait_until(lambda: late.paused, 5, "the fork server is paused")
+    process.kill_all(records.values())
+    running = run.running
+
+    def look_and_wake_the_server():
+        send_signal(late, signal.SIGCONT)
+        return running()
+
+    monkeypatch.setattr(run, "running", look_and_wake_the_server)
+    assert supervisor.watch(RunStacks(run)) == ["n0", "n1"]
+    assert [line.partition(";")[0] for line in supervisor_of.said] == [
+        "n0 stopped (killed by signal 9)",
+        "n1 stopped (killed by signal 9)",
+    ]
 
 
 def test_a_node_program_that_does_not_load_says_why(make_run, stand_in, supervisor_of):
