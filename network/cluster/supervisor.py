@@ -161,10 +161,7 @@ class Supervisor:
         self.watching = True
         lines = ConsoleLines(self.run, explain) if self.run.network().dev else None
         while True:
-            if self._server is None:
-                time.sleep(0.25)
-            else:
-                self._server.ended(0.25)  # returns at once when a node ends
+            self._wait_for_an_end(0.25)
             process.reap()
             for line in lines.new() if lines is not None else ():
                 if console or not line.startswith(SAYS):
@@ -187,6 +184,16 @@ class Supervisor:
                 companion.start(self.run, companion.COMPANION_JUDGE)
                 log = companion.log_of(self.run, companion.COMPANION_JUDGE)
                 self._report(f"the judge had ended and was started again; its log: {log}")
+
+    def _wait_for_an_end(self, seconds: float) -> None:
+        """Wait for ``seconds``, or until the fork server reports that a process has ended."""
+        if self._server is None:
+            time.sleep(seconds)
+            return
+        try:
+            self._server.ended(seconds)
+        except Failure:  # someone has killed the server; the nodes run without it
+            self._let_go()
 
     def stop(self, grace_seconds: float = STOP_SECONDS) -> list[str]:
         """Stop all nodes. Returns those that had to be killed."""

@@ -91,8 +91,9 @@ class WarmServer:
         It waits, because other processes can see the end before the server reports it.
         """
         deadline = time.monotonic() + patient(_EXIT_CODE_SECONDS)
-        while pid in self._exit_codes and self._exit_codes[pid] is None and time.monotonic() < deadline:
-            self._read(0.05)
+        with contextlib.suppress(Failure):  # the server was killed, too
+            while pid in self._exit_codes and self._exit_codes[pid] is None and time.monotonic() < deadline:
+                self._read(0.05)
         return self._exit_codes.pop(pid, None)
 
     def detach(self) -> None:

@@ -240,6 +240,19 @@ def test_watch_waits_for_the_exit_code_from_a_late_fork_server(make_run, stand_i
     ]
 
 
+def test_watch_goes_on_without_the_fork_server(make_run, stand_in, supervisor_of):
+    run = make_run()
+    supervisor, server = supervisor_of(run), stand_in()
+    records = supervisor.start(server)
+    process.kill_all([record_of(server._process.pid, 0, 0), records["n1"]])
+    watching = threading.Thread(target=supervisor.watch, args=(RunStacks(run),))
+    watching.start()
+    wait_until(lambda: len(supervisor_of.said) == 1, 5, "n1 is reported")
+    process.kill_all([records["n0"]])
+    watching.join()
+    assert [line.partition(";")[0] for line in supervisor_of.said] == ["n1 stopped", "n0 stopped"]
+
+
 def test_a_node_program_that_does_not_load_says_why(make_run, stand_in, supervisor_of):
     run = make_run()
     with pytest.raises(Failure) as caught:
