@@ -27,7 +27,7 @@ from pathlib import Path
 from typing import IO, Any, Final
 
 from evmesh.network import archives
-from evmesh.network.cluster import companion, node_disk, run_directory, standstill
+from evmesh.network.cluster import companion, node_disk, node_file, run_directory, standstill
 from evmesh.network.cluster.fault_board import read_board
 from evmesh.network.cluster.process import locked
 from evmesh.network.cluster.run_directory import REMOTE_FOLDER, NetworkFile, RunDirectory
@@ -36,6 +36,7 @@ from evmesh.network.fork_source import SOURCE_FILE, Source
 from evmesh.network.manifest import Manifest
 from evmesh.network.provision import choose_links, choose_places
 from evmesh.node.chain.pinned_facts import FACTS_FOLDER
+from evmesh.node.config import ConfigError, parse_config
 from evmesh.node.pool_journal import FILE_NAME as JOURNAL_FILE
 from evmesh.node.storage import schema
 from evmesh.node.storage.database import DatabaseError
@@ -61,6 +62,9 @@ def save(run: RunDirectory, target: Path) -> dict[str, Any]:
     Raises Failure.
     """
     network = run.network()
+    for needed in _needed_files(run, network):
+        if not needed.exists():
+            raise Failure(f"{needed} is missing, so the saved network could not start", "restore the file from a copy")
     with _folder_for_copies(run) as copies:
         if target.exists():
             raise BadInput(f"{target} exists already", "choose another name, or remove it")
@@ -97,6 +101,21 @@ def save(run: RunDirectory, target: Path) -> dict[str, Any]:
     return about
 
 
+def _needed_files(run: RunDirectory, network: NetworkFile) -> Iterator[Path]:
+    """The files without which the nodes cannot start. They can start without their databases."""
+    yield run.genesis_file
+    for node in network.nodes:
+        file = run.config_file(node.name)
+        yield file
+        try:
+            config = parse_config(node_file.read(file), base=file.parent)
+        except ConfigError:  # the user can correct this in the loaded network
+            continue
+        votes = config.consensus
+        keys = (config.p2p.node_key_file, config.rpc.dev_keys_file, votes.validator_key_file)
+        yield from (Path(key) for key in (*keys, *votes.validator_key_files) if key)
+
+
 @contextlib.contextmanager
 def _folder_for_copies(run: RunDirectory) -> Iterator[Path]:
     """A temporary folder. Waits for other saves, because they would continue the nodes while this one copies."""
@@ -108,7 +127,8 @@ def _folder_for_copies(run: RunDirectory) -> Iterator[Path]:
 
 
 def _write(file: IO[bytes], run: RunDirectory, network: NetworkFile, copies: Path, about: Mapping[str, Any]) -> None:
-    with tarfile.open(fileobj=file, mode="w:gz", compresslevel=COMPRESSION) as archive:
+    # dereference: a user may have replaced a file with a link, and ``load`` refuses links
+    with tarfile.open(fileobj=file, mode="w:gz", compresslevel=COMPRESSION, dereference=True) as archive:
         note = copies / "snapshot.json"
         note.write_text(json.dumps(about), "utf-8")
         archive.add(note, "snapshot.json")
@@ -264,7 +284,7 @@ def _settle(run: RunDirectory, port: int | None, p2p_port: int | None) -> None:
             if other.name != node.name
         ]
         config = run.config_file(node.name)
-        text = run_directory.moved_config(config.read_text("utf-8"), place.http_port, place.p2p_port, bootnodes)
+        text = run_directory.moved_config(node_file.read(config), place.http_port, place.p2p_port, bootnodes)
         config.write_text(text, "utf-8")
         entries.append(replace(node, http_port=place.http_port, p2p_port=place.p2p_port))
     if wiring is not None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import time
-import tomllib
 from contextlib import ExitStack, closing
 from pathlib import Path
 from typing import Any
@@ -17,6 +16,7 @@ from evmesh.network.faults.kinds import bug_of
 from evmesh.network.findings import Ask
 from evmesh.network.provision import read_secret
 from evmesh.node.chain.genesis import GenesisError, parse_genesis
+from evmesh.node.config import ConfigError, load_config
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.json_rpc import METHOD_NOT_FOUND
 from evmesh.node.rpc.engine_token import make_token
@@ -94,10 +94,13 @@ class _EngineClient(NodeClient):
 
 def _executing(folder: Path, node: NodeClient, more: NodeClient | None) -> AnyNode | None:
     """The other client that executes for a node, or None if it has none."""
-    settings = tomllib.loads((folder / "node.toml").read_text("utf-8")).get("execution", {})
-    if not settings.get("url"):
+    try:
+        settings = load_config(folder / "node.toml").execution
+    except ConfigError as error:
+        raise Failure(str(error), "correct the file; the node needs it for its next start, too") from None
+    if not settings.url:
         return None
-    client = _EngineClient(settings["url"], node, read_secret(folder / settings["jwt_secret_file"]), more)
+    client = _EngineClient(settings.url, node, read_secret(Path(settings.jwt_secret_file)), more)
     return AnyNode(client.name, client.call, folder)
 
 

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import re
 import secrets
 import shutil
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from evmesh.network.cluster import links, node_disk, ports, process, readiness
+from evmesh.network.cluster import links, node_disk, node_file, ports, process, readiness
 from evmesh.network.cluster.fault_board import read_board
 from evmesh.network.cluster.process import ProcessRecord
 from evmesh.network.cluster.run_directory import DEV_KEYS_FILE, RunDirectory, moved_config
@@ -63,8 +62,8 @@ def start_twin(run: RunDirectory, node: str, peers: Sequence[str] = ()) -> Proce
     others = [other for other in run.network().nodes if other.name != node]
     dialled = [other for other in others if other.name in peers] if peers else others[len(others) // 2 :]
     bootnodes = [f"evmesh://{other.node_id}@{ports.address(host, other.p2p_port)}" for other in dialled]
-    text = moved_config(run.config_file(node).read_text("utf-8"), http_port, p2p_port, bootnodes)
-    (folder / "node.toml").write_text(re.sub(r"(?m)^name = .*$", f'name = "{node}-twin"', text, count=1), "utf-8")
+    text = moved_config(node_file.read(run.config_file(node)), http_port, p2p_port, bootnodes)
+    (folder / "node.toml").write_text(node_file.with_value(text, "name", f'"{node}-twin"'), "utf-8")
     release_locks(folder / "db")
     shutil.rmtree(folder / "db", ignore_errors=True)
     node_disk.copy_database(run, node, folder / "db")

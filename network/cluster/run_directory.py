@@ -43,7 +43,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from evmesh.network.accounts import ACCOUNT_PATH
-from evmesh.network.cluster import ports
+from evmesh.network.cluster import node_file, ports
 from evmesh.network.cluster.process import ProcessRecord, locked, write_json
 from evmesh.network.failures import BadInput, Busy, Failure
 from evmesh.network.faults.kinds import BUG_FILE
@@ -199,8 +199,7 @@ class RunDirectory:
     def set_sync(self, node: str, mode: str) -> None:
         """Set how a node without blocks gets the chain from its next start on: ``full`` or ``fast``."""
         path = self.config_file(node)
-        kept = re.sub(r'(?m)^sync = ".*"\n', "", path.read_text("utf-8"))
-        path.write_text(kept.replace("[node]\n", f'[node]\nsync = "{mode}"\n', 1), "utf-8")
+        path.write_text(node_file.with_setting(node_file.read(path), "node", "sync", f'"{mode}"'), "utf-8")
 
     def log_file(self, node: str) -> Path:
         """The log of a node."""
@@ -350,11 +349,12 @@ def moved_config(text: str, http_port: int, p2p_port: int, bootnodes: Iterable[s
 
     It has no client that executes, because only one node of one network may drive a client.
     """
-    text = re.sub(r"(?ms)^\[execution\]\n.*?(?=^\[|\Z)", "", text)
-    text = re.sub(r'(?m)^((?:listen|advertise) = ".*):\d+"$', rf'\g<1>:{p2p_port}"', text)
-    text = re.sub(r"(?m)^port = \d+$", f"port = {http_port}", text, count=1)
+    text = node_file.without_section(text, "execution")
+    for key in ("listen", "advertise"):
+        text = node_file.with_port(text, key, p2p_port)
+    text = node_file.with_value(text, "port", str(http_port))
     listed = "".join(f'  "{bootnode}",\n' for bootnode in bootnodes)
-    return re.sub(r"(?ms)^bootnodes = \[.*?\]$", f"bootnodes = [\n{listed}]", text, count=1)
+    return node_file.with_value(text, "bootnodes", f"[\n{listed}]")
 
 
 def state_home() -> Path:

@@ -69,6 +69,30 @@ def test_a_missing_folder_is_named(saved, tmp_path):
         snapshot.save(saved[0], tmp_path / "none" / "file")
 
 
+@pytest.mark.parametrize("name", ["genesis.json", "n1", "n1/node.toml", "n1/node.key", "n2/validator.key"])
+def test_a_network_that_could_not_start_again_is_not_saved(saved, tmp_path, name):
+    run = saved[0]
+    (run.path / name).rename(tmp_path / "elsewhere")
+    with pytest.raises(Failure, match=f"first/{name}.* is missing"):
+        snapshot.save(run, tmp_path / "second")
+    assert not (tmp_path / "second").exists()
+
+
+def test_a_linked_file_is_saved_with_its_content(saved, tmp_path):
+    run = saved[0]
+    run.genesis_file.symlink_to(run.genesis_file.rename(tmp_path / "mine.json"))
+    snapshot.save(run, tmp_path / "second")
+    assert snapshot.load(tmp_path / "second", None, 0, 0).genesis_file.read_bytes() == run.genesis_file.read_bytes()
+
+
+def test_a_mistake_in_a_configuration_does_not_prevent_a_snapshot(saved, tmp_path):
+    run = saved[0]
+    with run.config_file("n0").open("a") as config:
+        config.write("\n[mistake]\n")
+    snapshot.save(run, tmp_path / "second")
+    assert "[mistake]" in snapshot.load(tmp_path / "second", None, 0, 0).config_file("n0").read_text()
+
+
 def test_waiting_transactions_are_saved_without_a_database(saved, tmp_path):
     run = saved[0]
     (run.database_dir("n0") / "data.mdb").unlink()  # the manual's advice for a damaged database
