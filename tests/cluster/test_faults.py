@@ -25,7 +25,8 @@ def test_kill_9_during_load(own_cluster, load_on):
     for transaction in load.acknowledged:
         assert wait_included(cluster.clients[0], transaction, 30).succeeded
     last = cluster.clients[0].block_number()
-    wait_height(cluster.clients[3], last, 30, "finalized")
+    for client in cluster.clients:
+        wait_height(client, last, 30, "finalized")
     comparison = compare(cluster.clients, [], "finalized")
     assert comparison.agree
     assert comparison.height >= last
