@@ -69,7 +69,7 @@ class Supervisor:
                 )
             for node in wanted:
                 pid = self._server.pid_of(node.name)
-                record = _record(self.run, node.name, pid, node.http_port, node.p2p_port)
+                record = _record(self.run, node.name, pid, node.http_port, node.p2p_port, self._server)
                 records[node.name] = record
                 self._pids[pid] = node.name
             readiness.wait_ready(self.run, records, watch=self._fail_on_exit)
@@ -261,10 +261,13 @@ def _spawn(run: RunDirectory, name: str) -> ProcessRecord:
     return _record(run, name, pid, node.http_port, node.p2p_port)
 
 
-def _record(run: RunDirectory, name: str, pid: int, http_port: int, p2p_port: int) -> ProcessRecord:
+def _record(
+    run: RunDirectory, name: str, pid: int, http_port: int, p2p_port: int, server: WarmServer | None = None
+) -> ProcessRecord:
     try:
         record = process.record_of(pid, http_port, p2p_port)
     except Failure:
-        raise readiness.startup_failure(run, name, "stopped immediately") from None
+        code = server.exit_code(pid) if server else None
+        raise readiness.startup_failure(run, name, f"stopped immediately{exit_words(code)}", code) from None
     record.write(run.process_file(name))
     return record

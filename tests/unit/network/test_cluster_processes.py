@@ -150,6 +150,22 @@ def test_a_node_that_crashes_at_start_shows_its_log_and_stops_the_others(make_ru
     assert run.running() == {}
 
 
+def test_a_node_that_ends_before_it_has_a_record_keeps_its_exit_code(make_run, stand_in, supervisor_of, monkeypatch):
+    run, server = make_run(), stand_in()
+    (run.node_dir("n1") / "behaviour").write_text("crash")
+    pid_of = server.pid_of
+
+    def late_pid_of(name):
+        pid = pid_of(name)
+        wait_until(lambda: name == "n0" or processes.start_mark(pid) is None, 5, "n1 has ended")
+        return pid
+
+    monkeypatch.setattr(server, "pid_of", late_pid_of)
+    with pytest.raises(Failure, match=r"n1 stopped immediately \(exit code 7\)"):
+        supervisor_of(run).start(server)
+    assert run.running() == {}
+
+
 def test_a_node_that_ends_before_it_has_peers_fails_the_start(make_run, stand_in, supervisor_of, monkeypatch):
     monkeypatch.setattr("evmesh.network.cluster.supervisor.PEERS_SECONDS", 0)
     run = make_run()
