@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from dataclasses import asdict
-from typing import Any
+from typing import Any, Final
 
 import click
 
@@ -27,17 +27,21 @@ from evmesh.network.cli.on_network import on_network
 from evmesh.network.cli.output import Output, shorten, shown
 from evmesh.network.cli.resolve import FunctionCall, function_call
 from evmesh.network.cli.transactions import Desk, Order, parse_data, value_text
-from evmesh.network.client import TAGS, NodeClient, RpcError, block_tag
-from evmesh.network.cluster.observer import Comparison, clients_of, compare
+from evmesh.network.client import TAGS, NodeClient, RpcError, ask_all, block_tag
+from evmesh.network.cluster.observer import Comparison, Reading, clients_of, compare
 from evmesh.network.cluster.run_directory import RunDirectory
-from evmesh.network.failures import BadInput, Disagreement
+from evmesh.network.failures import BadInput, Disagreement, TimedOut
 from evmesh.network.load.contracts import Artifact, json_value, load_artifact
 from evmesh.network.load.source_lines import lines_of
+from evmesh.network.patience import patient
 from evmesh.network.reverts import show_value
 from evmesh.network.wallet import reverted
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.primitives.scalars import Address
+
+CATCH_UP_SECONDS: Final = 10.0
+"""How long ``watch --once`` waits for nodes that do not have a new contract yet."""
 
 
 @click.command(
@@ -186,6 +190,7 @@ Examples:
   evmesh watch DemoToken.balanceOf 0x70997970C51812dc3A010C7d01b50e0d17dc79C8 --interval 0.5
   evmesh watch                                    heads, finality and pace of all nodes
 All nodes are read at the same block: the highest that every one of them has.
+If the contract is newer than that block, --once waits up to 10 s for the nodes that are behind.
 """,
 )
 @click.argument("function", required=False, shell_complete=functions)
@@ -212,7 +217,7 @@ def watch(
     clients = clients_of(network, 5.0)
     with live(out) as screen:
         while True:
-            comparison = compare(clients, [(wanted.address, wanted.data)])
+            comparison = _compare_deployed(clients, wanted) if once else _compare(clients, wanted)
             columns, rows, note = _comparison_table(wanted, comparison)
             screen.show(columns, rows, note, above=[f"network {run.name}"])
             content = _comparison_json(wanted, comparison)
@@ -227,14 +232,56 @@ def watch(
             time.sleep(interval)
 
 
+def _compare(clients: list[NodeClient], wanted: FunctionCall) -> Comparison:
+    """Compare the function's result on all nodes. Raises BadInput if no node has the contract, even at its head."""
+    comparison = compare(clients, [(wanted.address, wanted.data)])
+    if _has_no_contract(comparison):
+        names = {reading.name for reading in comparison.answered}
+        answering = [client for client in clients if client.name in names]
+        at_heads = ask_all(answering, lambda client: client.eth_call(wanted.address, wanted.data))
+        if all(result == b"" for result in at_heads):
+            raise _returned_nothing(wanted)
+    return comparison
+
+
+def _compare_deployed(clients: list[NodeClient], wanted: FunctionCall) -> Comparison:
+    """Like ``_compare``, but waits for nodes that are behind the deployment. Raises TimedOut."""
+    comparison = _compare(clients, wanted)
+    deadline = time.monotonic() + patient(CATCH_UP_SECONDS)
+    while _has_no_contract(comparison):
+        if time.monotonic() > deadline:
+            raise TimedOut(_no_contract_yet(comparison), "evmesh why shows what keeps a node behind")
+        time.sleep(0.1)
+        comparison = _compare(clients, wanted)
+    return comparison
+
+
+def _has_no_contract(comparison: Comparison) -> bool:
+    """Whether the nodes agree that the call returns nothing at the compared block."""
+    return not comparison.conflict and any(not reading.values[0] for reading in comparison.answered)
+
+
+def _no_contract_yet(comparison: Comparison) -> str:
+    behind = [reading.name for reading in comparison.answered if reading.head == comparison.height]
+    return f"no contract yet at block #{comparison.height}; {', '.join(behind)} must catch up"
+
+
+def _values_of(wanted: FunctionCall, reading: Reading) -> list[Any]:
+    """A node's result. Empty if it has not answered, or does not have the contract."""
+    return _values(wanted, reading.values[0]) if any(reading.values) else []
+
+
 def _comparison_table(wanted: FunctionCall, comparison: Comparison) -> tuple[list[str], list[list[str]], str]:
     """Columns, rows, and a note for the last row."""
     rows = []
     for reading in comparison.readings:
-        value = ", ".join(show_value(value) for value in _values(wanted, reading.values[0])) if reading.values else "-"
+        values = _values_of(wanted, reading)
+        value = ", ".join(map(show_value, values)) if values else "-"
         root = shorten(reading.state_root) if reading.state_root else reading.problem or "-"
         rows.append([reading.name, shown(reading.head), value, root])
     note = "✔ all agree" if comparison.agree else f"✘ {comparison.complaint()}"
+    if comparison.agree and _has_no_contract(comparison):
+        note = _no_contract_yet(comparison)
     return ["node", "head", f"{wanted.function.name}()", f"state root #{comparison.height}"], rows, note
 
 
@@ -245,12 +292,7 @@ def _comparison_json(wanted: FunctionCall, comparison: Comparison) -> dict[str, 
         "agree": comparison.agree,
         "differing": comparison.differing(),
         "nodes": [
-            {
-                **asdict(reading),
-                "values": [json_value(value) for value in _values(wanted, reading.values[0])]
-                if reading.values
-                else None,
-            }
+            {**asdict(reading), "values": [json_value(value) for value in _values_of(wanted, reading)] or None}
             for reading in comparison.readings
         ],
     }
@@ -258,11 +300,13 @@ def _comparison_json(wanted: FunctionCall, comparison: Comparison) -> dict[str, 
 
 def _values(wanted: FunctionCall, data: bytes) -> list[Any]:
     if not data and wanted.function.outputs:
-        raise BadInput(
-            f"{checksum_address(wanted.address)} returned nothing",
-            "is there a contract at this address, on this network?",
-        )
+        raise _returned_nothing(wanted)
     return wanted.function.result(data) if wanted.function.outputs else []
+
+
+def _returned_nothing(wanted: FunctionCall) -> BadInput:
+    hint = "is there a contract at this address, on this network?"
+    return BadInput(f"{checksum_address(wanted.address)} returned nothing", hint)
 
 
 def parse_block(text: str) -> int | str:

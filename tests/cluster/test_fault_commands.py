@@ -51,7 +51,7 @@ def test_a_split_stops_the_chain_and_is_explained(cluster, load_on):
         assert not pending["well"]
         assert cluster.json("heal")["healed"] == ["partition {n0,n1} | {n2,n3}"]
         goes_on(cluster)
-        assert cluster.json("why")["well"]
+        wait_until(lambda: cluster.json("why")["well"], 30, "all nodes have caught up")
     load.check_nothing_lost()
     assert "is final" in cluster.json("why", "pending", load.acknowledged[0])["answer"]
 
@@ -124,6 +124,26 @@ def test_kill_pause_and_restart_are_told_apart(cluster, load_on):
         goes_on(cluster, ("n0", "n1", "n2", "n3"))
         assert on(cluster) == []
     load.check_nothing_lost()
+
+
+def test_watch_waits_for_a_node_that_does_not_have_the_contract_yet(own_cluster, monkeypatch):
+    cluster = own_cluster
+    cluster.json("partition", "n0,n1,n2", "/", "n3")
+    cluster.json("deploy", "Counter")
+    with monkeypatch.context() as quickly:
+        quickly.setitem(cluster.shell.environment, "EVMESH_PATIENCE", "0.2")
+        code, _, err = cluster.run("watch", "Counter.number", "--once")
+    assert (code, "no contract yet" in err, "n3 must catch up" in err) == (4, True, True), err
+    code, _, err = cluster.run("watch", f"0x{'12' * 20}.number()(uint256)", "--once")
+    assert (code, "is there a contract at this address" in err) == (2, True), err
+    with cluster.shell.start("watch", "Counter.number", "--json", "--network", cluster.name) as one:
+        try:
+            seen = ([node["values"] for node in json.loads(line)["nodes"]] for line in one.stdout)
+            assert next(seen) == [None] * 4
+            cluster.json("heal")
+            assert next(values for values in seen if all(values)) == [[0]] * 4
+        finally:
+            one.kill()
 
 
 def test_commands_do_not_wait_for_a_paused_node(own_cluster):
