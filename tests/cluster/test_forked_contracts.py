@@ -75,7 +75,9 @@ def test_a_swap_gives_what_it_gives_on_the_other_chain(start_network, origin):
     net = start_network(fork_url=origin.net[0].url, fork_cache=False)
     market = origin.on(net)
     assert market.reserves() == origin.reserves() == [RESERVE, 3 * RESERVE]
-    here = [market.swap(1, 0, 10**18, node=1), market.swap(2, 1, 5 * 10**18, node=2)]
+    here = [market.swap(1, 0, 10**18, node=1)]
+    net.wait_included(here[0][-1], 2)  # the second swap computes its price from the reserves on node 2
+    here.append(market.swap(2, 1, 5 * 10**18, node=2))
     there = [origin.swap(1, 0, 10**18), origin.swap(2, 1, 5 * 10**18)]
     assert net.same_state()
     for node in range(4):

@@ -19,11 +19,11 @@ def test_killed_while_they_prune(shell, load_on):
                 assert cluster.run("restart", node)[0] == 0
         wait_height(cluster.clients[0], 20, 60)  # on a fast machine the restarts end before block 20
     load.check_nothing_lost()
-    first, last = 1, cluster.clients[0].block_number("finalized")
-    assert last > 12 + 6
+    first = 1
+    assert cluster.clients[0].block_number("finalized") > 12 + 6
     account = cluster.accounts[0].address
     for client in cluster.clients:
-        assert client.balance(account, last) > 0
+        assert client.balance(account, "finalized") > 0
         with pytest.raises(RpcError, match="historical state of block 1 is not available"):
             client.balance(account, first)
         assert client.block(first)["number"] == "0x1"
