@@ -217,7 +217,7 @@ def watch(
     clients = clients_of(network, 5.0)
     with live(out) as screen:
         while True:
-            comparison = _compare_deployed(clients, wanted) if once else _compare(clients, wanted)
+            comparison = _compare_when_deployed(clients, wanted) if once else _compare(clients, wanted)
             columns, rows, note = _comparison_table(wanted, comparison)
             screen.show(columns, rows, note, above=[f"network {run.name}"])
             content = _comparison_json(wanted, comparison)
@@ -244,13 +244,13 @@ def _compare(clients: list[NodeClient], wanted: FunctionCall) -> Comparison:
     return comparison
 
 
-def _compare_deployed(clients: list[NodeClient], wanted: FunctionCall) -> Comparison:
+def _compare_when_deployed(clients: list[NodeClient], wanted: FunctionCall) -> Comparison:
     """Like ``_compare``, but waits for nodes that are behind the deployment. Raises TimedOut."""
     comparison = _compare(clients, wanted)
     deadline = time.monotonic() + patient(CATCH_UP_SECONDS)
     while _has_no_contract(comparison):
         if time.monotonic() > deadline:
-            raise TimedOut(_no_contract_yet(comparison), "evmesh why shows what keeps a node behind")
+            raise TimedOut(_catch_up_message(comparison), "evmesh why shows what keeps a node behind")
         time.sleep(0.1)
         comparison = _compare(clients, wanted)
     return comparison
@@ -261,7 +261,7 @@ def _has_no_contract(comparison: Comparison) -> bool:
     return not comparison.conflict and any(not reading.values[0] for reading in comparison.answered)
 
 
-def _no_contract_yet(comparison: Comparison) -> str:
+def _catch_up_message(comparison: Comparison) -> str:
     behind = [reading.name for reading in comparison.answered if reading.head == comparison.height]
     return f"no contract yet at block #{comparison.height}; {', '.join(behind)} must catch up"
 
@@ -281,7 +281,7 @@ def _comparison_table(wanted: FunctionCall, comparison: Comparison) -> tuple[lis
         rows.append([reading.name, shown(reading.head), value, root])
     note = "✔ all agree" if comparison.agree else f"✘ {comparison.complaint()}"
     if comparison.agree and _has_no_contract(comparison):
-        note = _no_contract_yet(comparison)
+        note = _catch_up_message(comparison)
     return ["node", "head", f"{wanted.function.name}()", f"state root #{comparison.height}"], rows, note
 
 

@@ -9,30 +9,26 @@ import re
 from pathlib import Path
 from typing import Final
 
-from evmesh.network.failures import Failure
-from evmesh.node.primitives.encodings import EncodingError, decode_text
+from evmesh.network.user_files import text_of
 
 _STRING: Final = r""""(?:\\.|[^"\\\n])*+"|'[^'\n]*+'"""
-# the last bracket is optional, so that many lists without an end do not each cost a search of the whole text
+# the closing bracket is optional; otherwise a file with many unclosed lists would take quadratic time
 _LIST: Final = rf"""\[(?:{_STRING}|#.*+|[^\]"'#]++)*+\]?"""
 _VALUE: Final = rf"(?:{_LIST}|{_STRING}|[^\s#]++)"
 
 
 def read(path: Path) -> str:
-    """The text of the file, in any encoding that a node reads, with line feeds as line ends. Raises Failure."""
-    try:
-        return decode_text(path.read_bytes()).replace("\r\n", "\n")
-    except EncodingError as error:
-        raise Failure(f"cannot read {path}: {error}") from None
+    """Read the file in any Unicode encoding, and change CRLF to LF. Raises BadInput."""
+    return text_of(path.read_bytes(), path).replace("\r\n", "\n")
 
 
 def with_value(text: str, key: str, value: str) -> str:
-    """The text with another value, written in TOML, for the first setting of this name."""
+    """Replace the value of the first setting named ``key``. ``value`` is TOML, so a string needs its quotes."""
     return re.sub(rf"(?m)({_start_of(key)}){_VALUE}", lambda found: found[1] + value, text, count=1)
 
 
 def with_port(text: str, key: str, port: int) -> str:
-    """The text with another port in a setting that is an address."""
+    """Replace the port of a ``host:port`` setting."""
     return re.sub(rf"""(?m)({_start_of(key)}["'][^"'\n]*:)\d+""", rf"\g<1>{port}", text, count=1)
 
 

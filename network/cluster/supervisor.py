@@ -161,7 +161,7 @@ class Supervisor:
         self.watching = True
         lines = ConsoleLines(self.run, explain) if self.run.network().dev else None
         while True:
-            self._wait_for_an_end(0.25)
+            self._wait_for_exit(0.25)
             process.reap()
             for line in lines.new() if lines is not None else ():
                 if console or not line.startswith(SAYS):
@@ -185,7 +185,7 @@ class Supervisor:
                 log = companion.log_of(self.run, companion.COMPANION_JUDGE)
                 self._report(f"the judge had ended and was started again; its log: {log}")
 
-    def _wait_for_an_end(self, seconds: float) -> None:
+    def _wait_for_exit(self, seconds: float) -> None:
         """Wait for ``seconds``, or until the fork server reports that a process has ended."""
         if self._server is None:
             time.sleep(seconds)

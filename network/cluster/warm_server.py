@@ -51,7 +51,7 @@ class WarmServer:
         self._used = False
         self._events: list[dict[str, Any]] = []
         self._exit_codes: dict[int, int | None] = {}
-        """The server's processes by pid. None until the server reports the end."""
+        """For each pid that the server has started: its exit code, or None until the server reports it."""
         self.report: Callable[[str], None] = lambda line: None
         """Called with a message if something takes long in the server."""
 
@@ -88,7 +88,7 @@ class WarmServer:
     def exit_code(self, pid: int) -> int | None:
         """The exit code of a process that has ended. None if the server did not start it, or does not report in time.
 
-        It waits, because other processes can see the end before the server reports it.
+        It waits, because the caller may see that the process has ended before the server reports it.
         """
         deadline = time.monotonic() + patient(_EXIT_CODE_SECONDS)
         with contextlib.suppress(Failure):  # the server was killed, too

@@ -59,7 +59,7 @@ def test_bisect_finds_the_client_that_executes(edited):
     assert found.name == "n1's client"
 
 
-def test_a_file_that_is_not_unicode_is_named_when_it_can_still_be_corrected(make_run, tmp_path):
+def test_save_refuses_a_file_that_load_could_not_decode(make_run, tmp_path):
     run = make_run()
     with run.config_file("n1").open("ab") as file:
         file.write("# café\n".encode("latin-1"))
