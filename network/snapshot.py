@@ -62,9 +62,9 @@ def save(run: RunDirectory, target: Path) -> dict[str, Any]:
     Raises Failure.
     """
     network = run.network()
-    for needed in _needed_files(run, network):
-        if not needed.exists():
-            raise Failure(f"{needed} is missing, so the saved network could not start", "restore the file from a copy")
+    _require(run.genesis_file)
+    for node in network.nodes:
+        _check_node(run, node.name)
     with _folder_for_copies(run) as copies:
         if target.exists():
             raise BadInput(f"{target} exists already", "choose another name, or remove it")
@@ -101,19 +101,39 @@ def save(run: RunDirectory, target: Path) -> dict[str, Any]:
     return about
 
 
-def _needed_files(run: RunDirectory, network: NetworkFile) -> Iterator[Path]:
-    """The files without which the nodes cannot start. They can start without their databases."""
-    yield run.genesis_file
-    for node in network.nodes:
-        file = run.config_file(node.name)
-        yield file
-        try:
-            config = parse_config(node_file.read(file), base=file.parent)
-        except ConfigError:  # the user can correct this in the loaded network
-            continue
-        votes = config.consensus
-        keys = (config.p2p.node_key_file, config.rpc.dev_keys_file, votes.validator_key_file)
-        yield from (Path(key) for key in (*keys, *votes.validator_key_files) if key)
+def _check_node(run: RunDirectory, node: str) -> None:
+    """Raises Failure if the snapshot would lack the node's database, or a file without which it cannot start."""
+    file = run.config_file(node)
+    _require(file)
+    try:
+        config = parse_config(node_file.read(file), base=file.parent)
+    except ConfigError:  # the user can correct this in the loaded network
+        return
+    if Path(config.node.data_dir).resolve() != file.parent.resolve():
+        raise Failure(
+            f"the snapshot would lack {node}'s database, because its data_dir is {config.node.data_dir}",
+            f'set data_dir = "." in {file}, and make {run.database_dir(node)} a link to the database\'s folder',
+        )
+    votes = config.consensus
+    keys = (config.p2p.node_key_file, config.rpc.dev_keys_file, votes.validator_key_file, *votes.validator_key_files)
+    for name in filter(None, (config.node.genesis, *keys)):
+        _require(Path(name))
+        member = os.path.relpath(name, run.path)
+        outside = member.startswith("../")  # then the loaded network uses the same file as the original
+        if not (outside or member in SHARED_FILES or _is_node_file(member)):
+            hint = f"give it the name that evmesh up gave it, also in {file}"
+            raise Failure(f"the snapshot would lack {run.path / member}, which {node} needs", hint)
+
+
+def _require(path: Path) -> None:
+    if not path.exists():
+        raise Failure(f"{path} is missing, so the saved network could not start", "restore the file from a copy")
+
+
+def _is_node_file(member: str) -> bool:
+    """Whether a snapshot has this path as a file of a node."""
+    node, _, file_name = member.rpartition("/")
+    return bool(re.fullmatch(r"n[0-9]{1,3}", node) and NODE_FILE.fullmatch(file_name))
 
 
 @contextlib.contextmanager
@@ -236,9 +256,7 @@ def _extract(archive: tarfile.TarFile, run: RunDirectory, source: Path) -> None:
             continue
         shared = member.name in SHARED_FILES
         remote = REMOTE_FOLDERS.fullmatch(node) is not None and file_name in REMOTE_FILES
-        if not member.isreg() or not (
-            shared or remote or (re.fullmatch(r"n[0-9]{1,3}", node) and NODE_FILE.fullmatch(file_name))
-        ):
+        if not member.isreg() or not (shared or remote or _is_node_file(member.name)):
             raise BadInput(f"{source} holds {member.name!r}, which is not part of a snapshot", "do not use it")
         bound = DATABASE_BYTES_MAX if file_name == "data.mdb" else SMALL_BYTES_MAX
         if member.size > bound:

@@ -78,6 +78,49 @@ def test_a_network_that_could_not_start_again_is_not_saved(saved, tmp_path, name
     assert not (tmp_path / "second").exists()
 
 
+@pytest.mark.parametrize(
+    ("usual", "other"),
+    [("validator.key", "mine.key"), ("node.key", "keys/node.key"), ("../genesis.json", "../mine.json")],
+)
+def test_a_file_that_the_snapshot_would_lack_is_named(saved, tmp_path, usual, other):
+    run = saved[0]
+    (run.node_dir("n0") / "keys").mkdir()
+    shutil.copy(run.node_dir("n0") / usual, run.node_dir("n0") / other)
+    change_config(run, f'"{usual}"', f'"{other}"')
+    with pytest.raises(Failure, match=f"would lack .*first/.*{other.removeprefix('../')}, which n0 needs"):
+        snapshot.save(run, tmp_path / "second")
+    assert not (tmp_path / "second").exists()
+
+
+def test_a_database_in_another_folder_is_not_left_out_silently(saved, tmp_path):
+    run = saved[0]
+    (tmp_path / "disk").mkdir()
+    run.database_dir("n0").rename(tmp_path / "disk" / "db")
+    change_config(run, 'data_dir = "."', f'data_dir = "{tmp_path / "disk"}"')
+    with pytest.raises(Failure, match=r"would lack n0's database, because its data_dir is .*disk"):
+        snapshot.save(run, tmp_path / "second")
+    # the hint's advice
+    change_config(run, f'data_dir = "{tmp_path / "disk"}"', 'data_dir = "."')
+    run.database_dir("n0").symlink_to(tmp_path / "disk" / "db")
+    assert list(snapshot.save(run, tmp_path / "second")["heads"]) == ["n0"]
+
+
+def test_a_key_outside_the_network_stays_where_it_is(saved, tmp_path):
+    run = saved[0]
+    key = (run.node_dir("n0") / "validator.key").rename(tmp_path / "secret.key")
+    change_config(run, '"validator.key"', f'"{key}"')
+    snapshot.save(run, tmp_path / "second")
+    again = snapshot.load(tmp_path / "second", None, 0, 0)
+    assert str(key) in again.config_file("n0").read_text()
+    assert [path.name for path in again.node_dir("n0").glob("*.key")] == ["node.key"]
+
+
+def change_config(run, old, new):
+    text = run.config_file("n0").read_text()
+    assert old in text
+    run.config_file("n0").write_text(text.replace(old, new))
+
+
 def test_a_linked_file_is_saved_with_its_content(saved, tmp_path):
     run = saved[0]
     run.genesis_file.symlink_to(run.genesis_file.rename(tmp_path / "mine.json"))
