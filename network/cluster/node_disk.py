@@ -26,8 +26,12 @@ TORN_RECORD: Final = (1000).to_bytes(4, "big") + b"the power went while this was
 
 def lose_disk(run: RunDirectory, node: str) -> None:
     """Delete the database of a stopped node, with the chain, the state and the consensus log. Its keys stay."""
-    release_locks(run.database_dir(node))
-    shutil.rmtree(run.database_dir(node), ignore_errors=True)
+    folder = run.database_dir(node)
+    release_locks(folder)
+    if folder.is_symlink():  # rmtree refuses a link, and the folder that it points to belongs to the user
+        folder.unlink()
+    else:
+        shutil.rmtree(folder, ignore_errors=True)
 
 
 def check_has_log(run: RunDirectory, node: str) -> None:
