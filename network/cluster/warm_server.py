@@ -55,6 +55,11 @@ class WarmServer:
         self.report: Callable[[str], None] = lambda line: None
         """Called with a message if something takes long in the server."""
 
+    @property
+    def alive(self) -> bool:
+        """Whether the server's process runs."""
+        return self._process.poll() is None
+
     def start(self, node: str, config: Path, output: Path, log: Path, entry: str | None = None) -> None:
         """Request a node, or the program ``entry``. The event ``started`` follows. Raises Failure."""
         request = {"op": "start", "node": node, "config": str(config), "output": str(output), "log": str(log)}
@@ -144,12 +149,15 @@ class WarmServer:
             self._events.append(event)
 
     def _broken(self) -> Failure:
-        self._process.wait(patient(5))
+        code = self._process.wait(patient(5))
         try:
             errors = os.read(self._errors_read, 65_536).decode("utf-8", "replace")
         except BlockingIOError:
             errors = ""
         lines = errors.splitlines()[-_LOG_TAIL_LINES:]
+        if code < 0:
+            hint = "try again; if it happens again, check the free memory, and the installation with: evmesh doctor"
+            return Failure(f"the process that starts the nodes has ended{exit_words(code)}", hint, lines)
         return Failure("the node program could not be loaded", "check the installation with: evmesh doctor", lines)
 
 

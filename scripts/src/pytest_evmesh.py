@@ -111,7 +111,7 @@ def evmesh_start(
     def start_one(on: str | None = None, seed: int | None = None, **settings: Any) -> Any:
         place = on or options.evmesh_on
         home: Path | None = None
-        if place == "processes" and not servers:
+        if place == "processes" and not (servers and servers[-1].alive):
             servers.append(WarmServer())
         if place != "simulator":
             # one run directory for each network, in the temporary folder of this worker
@@ -122,7 +122,7 @@ def evmesh_start(
         net = start(
             place,
             options.evmesh_seed if seed is None else seed,
-            server=servers[0] if servers else None,
+            server=servers[-1] if servers else None,
             keep=options.evmesh_keep,
             home=home,
             **settings,

@@ -276,6 +276,13 @@ def test_a_node_program_that_does_not_load_says_why(make_run, stand_in, supervis
     assert "no_such_module" in caught.value.message
 
 
+def test_a_killed_fork_server_is_not_blamed_on_the_installation(make_run, stand_in, supervisor_of):
+    server = stand_in()
+    process.kill_all([record_of(server._process.pid, 0, 0)])
+    with pytest.raises(Failure, match=r"the process that starts the nodes has ended \(killed by signal 9\)"):
+        supervisor_of(make_run()).start(server)
+
+
 def test_entry_points():
     assert load_entry("evmesh.network.cluster.fork_server:main").__name__ == "main"
 

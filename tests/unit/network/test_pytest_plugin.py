@@ -143,6 +143,25 @@ def test_the_same_test_on_processes(run, pytester):
     assert not list(pytester.path.glob("**/node.toml")), "nothing is left of the networks"
 
 
+@pytest.mark.campaign
+@pytest.mark.cluster
+def test_later_tests_get_networks_after_the_fork_server_was_killed(run):
+    text = """
+        import pytest
+
+        pytestmark = pytest.mark.evmesh(nodes=1)
+
+        def test_killing_the_server(evmesh):
+            server = evmesh._supervisor._server._process
+            server.kill()
+            server.wait()
+
+        def test_later(evmesh):
+            evmesh.wait_included(evmesh.send(0, 1, 5))
+    """
+    run(text, "--evmesh-on=processes", apart=(PLUGIN,)).assert_outcomes(passed=2)
+
+
 WHAT_IF = """
     import pytest
 
