@@ -7,7 +7,7 @@ import hashlib
 import re
 import threading
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager
 from functools import partial
@@ -43,6 +43,13 @@ from evmesh.network.provision import funded_accounts
 from evmesh.network.user_files import writing
 
 RATE_MAX = 5000.0
+_LESS_LOAD = "try a lower --rate or more --senders"
+_HINTS = {
+    "exceeds block gas limit": "start a network with a higher --gas-limit",
+    "transaction type not supported": "start a network with a later --hardfork",
+    "insufficient funds": f"start a network with a higher --balance, or {_LESS_LOAD}",
+}
+"""For the refusals that a network's settings cause, by geth's words for them."""
 
 
 @click.command(
@@ -313,5 +320,9 @@ def _judge(run: RunDirectory, clients: list[NodeClient], report: Report, behind:
             "evmesh status and evmesh why show the reason; --settle sets a longer time",
         )
     if not report.clean:
-        hint = f"leave out {behind} with --nodes" if behind else "try a lower --rate or more --senders"
+        hint = f"leave out {behind} with --nodes" if behind else _hint_for(report.refusals)
         raise Failure(f"{report.refused} refused, {report.failed} failed", hint)
+
+
+def _hint_for(reasons: Collection[str]) -> str:
+    return next((hint for words, hint in _HINTS.items() if any(words in reason for reason in reasons)), _LESS_LOAD)

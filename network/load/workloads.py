@@ -18,7 +18,7 @@ from typing import Final
 
 from evmesh.network.abi import encode, selector
 from evmesh.network.accounts import Account, derive_accounts
-from evmesh.network.client import NodeClient, ask_all
+from evmesh.network.client import NodeClient, RpcError, ask_all
 from evmesh.network.failures import Failure
 from evmesh.network.load.constant_blobs import constant_sidecar, hashes_of
 from evmesh.network.load.contracts import bundled
@@ -202,7 +202,17 @@ class Stage:
         with self._sending_from(payer.address):
             nonce = self._client.nonce(payer.address)
             made = build(payer, self._chain_id, nonce, self._fees, min(gas, self._block_gas), to, value, data)
-            return self._client.send_raw(made.encode())
+            try:
+                return self._client.send_raw(made.encode())
+            except RpcError as error:
+                error.hint = self._gas_hint(gas)
+                raise
+
+    def _gas_hint(self, gas: int) -> str:
+        """The hint for a transaction that has failed, if blocks have less than the ``gas`` that it should get."""
+        if gas <= self._block_gas:
+            return ""
+        return f"blocks have only {self._block_gas:,} gas; start a network with a higher --gas-limit"
 
     def _wait(self, hashes: Sequence[str]) -> None:
         """Wait until all are in blocks of the first node."""
@@ -210,10 +220,9 @@ class Stage:
         for transaction_hash in hashes:
             inclusion = wait_included(self._client, transaction_hash, SETUP_SECONDS)
             if not inclusion.succeeded:
-                hint = f"blocks have only {self._block_gas:,} gas; start a network with a higher --gas-limit"
                 raise Failure(
                     f"the load's own transaction {transaction_hash} failed in block #{inclusion.block_number}",
-                    hint if self._block_gas < TOKEN_GAS else "",
+                    self._gas_hint(TOKEN_GAS),
                 )
             heights[transaction_hash] = inclusion.block_number
         self._last_included = max(heights, key=heights.__getitem__, default=self._last_included)

@@ -76,10 +76,25 @@ def test_the_setup_fits_small_blocks_and_a_high_base_fee(shell):
         assert network.json("load", "token", "--rate", "5", "--for", "1s", "--senders", "1")["final"] == 5
 
 
-def test_blocks_that_are_too_small_for_a_contract_are_named_as_the_cause(shell):
-    with closing(shell.up("--dev", "--nodes", "1", "--gas-limit", "300000", block_time=None)) as network:
+@pytest.mark.parametrize("gas", [300_000, 100_000], ids=["it runs out of gas", "it is refused"])
+def test_blocks_that_are_too_small_for_a_contract_are_named_as_the_cause(shell, gas):
+    with closing(shell.up("--dev", "--nodes", "1", "--gas-limit", str(gas), block_time=None)) as network:
         code, _, err = network.run("load", "token", "--senders", "1")
-    assert (code, "blocks have only 300,000 gas" in err) == (1, True), err
+    assert (code, f"blocks have only {gas:,} gas" in err) == (1, True), err
+
+
+@pytest.mark.parametrize(
+    ("setting", "kind", "hint"),
+    [
+        ("--gas-limit=5000000", "compute", "a higher --gas-limit"),
+        ("--balance=2", "compute", "a higher --balance"),
+        ("--hardfork=shanghai", "blobs", "a later --hardfork"),
+    ],
+)
+def test_the_hint_for_refused_transactions_fits_their_reason(shell, setting, kind, hint):
+    with closing(shell.up("--dev", "--nodes", "1", setting, block_time=None)) as network:
+        code, _, err = network.run("load", kind, "--rate", "5", "--for", "1s", "--senders", "2")
+    assert (code, hint in err) == (1, True), err
 
 
 async def test_a_watch_that_is_far_behind_misses_no_block(shell):
