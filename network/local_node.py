@@ -11,7 +11,7 @@ import orjson
 from evmesh.network import interrupts
 from evmesh.network.client import RpcError
 from evmesh.network.cluster.run_directory import REMOTE_FOLDER
-from evmesh.network.failures import Busy, Failure
+from evmesh.network.failures import Busy, Failure, system_error_in_words
 from evmesh.network.faults.evm_bugs import EVM_BUGS, with_bug
 from evmesh.network.recorded_state import RecordedState
 from evmesh.node.chain.chain import WrongGenesis
@@ -24,7 +24,7 @@ from evmesh.node.datadir import ChainServer, DataDir
 from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.rpc.server import ServerConfig
 from evmesh.node.runtime.runtime import system_runtime
-from evmesh.node.storage.database import DatabaseError, DatabaseLocked
+from evmesh.node.storage.database import DatabaseCorrupt, DatabaseError, DatabaseLocked
 from evmesh.node.telemetry.logs import Log
 
 VERSION: Final = "local"
@@ -56,7 +56,11 @@ class LocalNode:
             raise Busy(
                 f"{name}'s database is in use", "stop the node first, or name it instead of its folder"
             ) from None
-        except (DatabaseError, CorruptDatabase, WrongGenesis, ConfigError) as error:
+        except DatabaseCorrupt as error:
+            raise Failure(f"{name}: {error.message_with_advice()}") from None
+        except DatabaseError as error:
+            raise Failure(f"{name}: {system_error_in_words(error)}") from None
+        except (CorruptDatabase, WrongGenesis, ConfigError) as error:
             raise Failure(f"{name}: {error}") from None
         self.name = name
         self.chain = directory.chain

@@ -29,7 +29,7 @@ from evmesh.node.chain.store import CorruptDatabase
 from evmesh.node.config import ConfigError
 from evmesh.node.datadir import DATABASE_FOLDER, GENESIS_FILE, DataDir, read_genesis
 from evmesh.node.runtime.runtime import system_runtime
-from evmesh.node.storage.database import DatabaseError, DatabaseLocked
+from evmesh.node.storage.database import DatabaseLocked
 from evmesh.node.telemetry.logs import Log
 
 DEFAULT_FOLDER: Final = "evmesh-data"
@@ -247,8 +247,8 @@ def _translated() -> Iterator[None]:
     except (ConfigError, GenesisError, WrongGenesis) as error:
         raise BadInput(str(error)) from None
     except DatabaseLocked as error:
-        raise Busy(str(error)) from None
-    except (DatabaseError, CorruptDatabase) as error:
+        raise Busy(system_error_in_words(error)) from None
+    except CorruptDatabase as error:
         raise Failure(str(error)) from None
     except OSError as error:
         raise Failure(system_error_in_words(error)) from None

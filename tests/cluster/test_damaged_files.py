@@ -59,6 +59,17 @@ def test_a_running_node_that_finds_damage_gives_the_same_advice(shell):
         assert f"Restore {database} from a copy" in log.splitlines()[-1]
 
 
+def test_commands_that_read_a_damaged_database_name_its_file(shell, stopped, tmp_path):
+    folder = stopped.run_dir / "n0"
+    database = folder / "db" / "data.mdb"
+    os.truncate(database, 2 * mmap.PAGESIZE)
+    _, _, err = shell.run("export", str(tmp_path / "chain.rlp"), "--datadir", str(folder))
+    assert err.startswith(f"error: {database}: the database is damaged"), err
+    _, _, err = shell.run("whatif", "--hardfork", "amsterdam", "--network", stopped.name)
+    assert err.startswith("error: n0: the database is damaged"), err
+    assert f"Restore {database} from a copy" in err
+
+
 @pytest.mark.parametrize("command", ["up -d --resume --name", "restart n1 --network"])
 def test_a_deleted_node_folder_is_named(shell, stopped, command):
     shutil.rmtree(stopped.run_dir / "n1")
