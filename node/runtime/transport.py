@@ -220,7 +220,8 @@ class _TcpConnection(asyncio.Protocol):
         except TimeoutError:
             pass  # the peer does not read, so there is no reason to wait
         finally:
-            self._transport.abort()
+            if not self._gone.is_set():  # asyncio's abort fails after a close that has sent buffered data
+                self._transport.abort()
 
 
 def _no_frames(frame: bytes) -> bool:

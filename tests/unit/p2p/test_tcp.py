@@ -241,6 +241,27 @@ async def test_a_node_reads_only_a_little_ahead() -> None:
     await listener.close()
 
 
+async def test_closing_waits_for_a_peer_that_reads_late(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(transport, "CLOSE_GRACE_MS", 60_000)
+    network = TcpNetwork()
+    accepted: asyncio.Queue[Connection] = asyncio.Queue()
+    listener = await network.listen("127.0.0.1:0", accepted.put)
+    ours = await network.dial(listener.address, 60_000)
+    theirs = await accepted.get()
+    sent = 0
+    while not ours._transport.get_write_buffer_size():
+        await ours.send(bytes(10_000))
+        sent += 1
+
+    async def read_all() -> list[int]:
+        return [len(await theirs.receive()) for _ in range(sent)]
+
+    assert await asyncio.gather(ours.close(), read_all()) == [None, [10_000] * sent]
+    await ours.close()
+    await theirs.close()
+    await listener.close()
+
+
 async def test_last_words_arrive_though_the_other_side_is_still_talking() -> None:
     """Closing a socket with unread data resets the connection; without a pause the reset eats the goodbye."""
     network, entropy = TcpNetwork(), system_runtime().entropy
