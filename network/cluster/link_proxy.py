@@ -91,7 +91,7 @@ class Half(asyncio.Protocol):
     def _pass_on(self, data: bytes) -> None:
         other = self.other
         if other is not None and other.transport is not None:
-            other.transport.write(data)
+            _write(other.transport, data)
         else:  # the proxy is still dialling the other end
             self._waiting.append((0, data))
             self._waiting_bytes += len(data)
@@ -128,7 +128,7 @@ class Half(asyncio.Protocol):
         while self._waiting and self._waiting[0][0] <= now_ns + NS_PER_MS // 10:
             _, data = self._waiting.popleft()
             self._waiting_bytes -= len(data)
-            self.other.transport.write(data)
+            _write(self.other.transport, data)
         self.adjust_reading()
         self._schedule()
         self._flush_end()
@@ -172,6 +172,12 @@ class Half(asyncio.Protocol):
         for half in (self, self.other):
             if half is not None and half.transport is not None:
                 half.transport.abort()
+
+
+def _write(transport: asyncio.Transport, data: bytes) -> None:
+    """Drop the data if the connection has closed while it waited. uvloop would raise an error."""
+    if not transport.is_closing():
+        transport.write(data)
 
 
 class LinkProxy:

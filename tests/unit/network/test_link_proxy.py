@@ -2,6 +2,7 @@
 
 import asyncio
 import time
+from contextlib import asynccontextmanager
 
 import pytest
 
@@ -35,6 +36,12 @@ class Pair:
 
 @pytest.fixture
 async def pair():
+    async with connected() as made:
+        yield made
+
+
+@asynccontextmanager
+async def connected():
     nodes = {"n0": Node(), "n1": Node()}
     wiring = links.choose("127.0.0.1", {name: await node.listen() for name, node in nodes.items()})
     proxy = LinkProxy(wiring, seed=7)
@@ -43,12 +50,14 @@ async def pair():
     far = await nodes["n1"].connections.get()
     made = Pair(proxy, near, far)
     made.nodes = nodes
-    yield made
-    for writer in (near[1], far[1]):
-        writer.close()
-    proxy.stop()
-    for node in nodes.values():
-        node.server.close()
+    try:
+        yield made
+    finally:
+        for writer in (near[1], far[1]):
+            writer.close()
+        proxy.stop()
+        for node in nodes.values():
+            node.server.close()
 
 
 async def heard(reader, count):
@@ -189,6 +198,27 @@ async def test_a_loss_that_resets_breaks_the_connection(pair):
     pair.near_out.write(b"lost")
     with pytest.raises((ConnectionResetError, asyncio.IncompleteReadError)):
         await pair.far_in.readexactly(4)
+
+
+def test_delayed_data_for_a_closed_end_is_dropped():
+    """Only uvloop raises an error for a write to a closed connection."""
+    uvloop = pytest.importorskip("uvloop")
+
+    async def main():
+        async with connected() as pair:
+            pair.proxy.policy.set_condition("n0", "n1", LinkCondition(delay_ms=60_000))
+            pair.proxy.faults_changed()
+            pair.near_out.write(b"late")
+            (sender,) = (half for half in pair.proxy._halves if not half.dialled)
+            while not sender._waiting:  # noqa: ASYNC110 - nobody tells
+                await asyncio.sleep(0.001)
+            pair.far_out.close()
+            assert await pair.near_in.read() == b""
+            pair.proxy.faulty.clear()
+            sender.faults_changed()  # delivers now what its timer would deliver later
+            assert not sender._waiting
+
+    uvloop.run(main())
 
 
 def test_wiring_on_disk(tmp_path):
