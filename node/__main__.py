@@ -39,7 +39,7 @@ from evmesh.node.runtime.http_client import HttpClient
 from evmesh.node.runtime.platform import allocator
 from evmesh.node.runtime.runtime import Runtime, system_runtime
 from evmesh.node.storage.append_file import DiskFile
-from evmesh.node.storage.database import DatabaseCorrupt, DatabaseLocked
+from evmesh.node.storage.database import DatabaseCorrupt, DatabaseFull, DatabaseLocked
 from evmesh.node.storage.lmdb_database import LmdbDatabase
 from evmesh.node.telemetry.logs import LEVELS, Log
 from evmesh.node.version import VERSION
@@ -298,6 +298,9 @@ async def _serve(make: Callable[[], Service], runtime: Runtime, log: Log) -> int
         return OK
     except DatabaseCorrupt:
         raise  # not a bug: the user needs advice and no traceback
+    except DatabaseFull as error:
+        log.error("the node stops: make room, and start it again", database=error.filename, why=error.strerror)
+        return FAILED
     except Exception as error:
         log.error("the node has failed and stops", error=type(error).__name__, why=str(error))
         sys.excepthook(type(error), error, error.__traceback__)

@@ -102,6 +102,8 @@ def test_disks_fill_tear_and_get_lost(cluster, load_on):
         goes_on(cluster)
         (cause,) = cluster.json("why")["causes"]
         assert (cause["nodes"], cause["fault"]) == (["n3"], "full-disk")
+        log = (cluster.run_dir / "n3" / "node.log").read_text()
+        assert ("make room, and start it again" in log, "Traceback" in log) == (True, False), log
         cluster.json("disk", "n3", "--clear")
         cluster.json("restart", "n3")
         assert on(cluster) == []
