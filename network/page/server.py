@@ -175,9 +175,9 @@ class PageServer:
     async def _stream(self, request: web.Request) -> web.StreamResponse:
         if self._streams >= STREAMS_MAX:
             return _problem(503, f"{STREAMS_MAX} browsers are already connected")
+        response = web.StreamResponse(headers={**SECURITY_HEADERS, "Content-Type": "text/event-stream"})
         self._streams += 1
         try:
-            response = web.StreamResponse(headers={**SECURITY_HEADERS, "Content-Type": "text/event-stream"})
             await response.prepare(request)
             self._ensure_looking()
             loop = asyncio.get_running_loop()
@@ -193,6 +193,8 @@ class PageServer:
                         message = b"data: " + self._snapshot + b"\n\n"
                 # a slow viewer misses snapshots, but does not delay others; the next one has everything
                 await response.write(message)
+        except ConnectionError:  # the viewer has closed the page
+            return response
         finally:
             self._streams -= 1
 

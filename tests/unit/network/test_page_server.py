@@ -186,7 +186,7 @@ async def test_a_snapshot_of_a_network_that_stands(page):
     assert "mnemonic" not in str(snapshot)
 
 
-async def test_streams_are_counted_and_given_back(page, monkeypatch):
+async def test_streams_are_counted_and_given_back(page, monkeypatch, capsys):
     monkeypatch.setattr(page_server, "STREAMS_MAX", 2)
     base, _, session = page
     streams = [await session.get(base + "/api/stream") for _ in range(2)]
@@ -202,6 +202,7 @@ async def test_streams_are_counted_and_given_back(page, monkeypatch):
         async with session.get(base + "/api/stream") as response:
             status = response.status
     assert status == 200
+    assert "error" not in capsys.readouterr().err, "closing a tab is no error"
 
 
 @pytest.mark.parametrize(
