@@ -135,6 +135,12 @@ class Cluster:
         for client in self.clients:
             client.close()
 
+    def tracebacks(self):
+        """The logs of nodes and companions that have a traceback. An event loop only logs an error in a callback."""
+        texts = {path: path.read_text("utf-8", "replace") for path in self.run_dir.glob("*/*log")}
+        found = {path: text.partition("Traceback (most recent call last)")[2] for path, text in texts.items()}
+        return "\n".join(f"--- {path}{text[:3000]}" for path, text in found.items() if text)
+
     def json(self, command, *words):
         """A command about this network."""
         return self.shell.json(command, *words, "--network", self.name)
@@ -212,6 +218,7 @@ def cluster(shell):
     one = shell.up()
     yield one
     one.close()
+    assert not (tracebacks := one.tracebacks()), tracebacks
 
 
 @pytest.fixture
@@ -220,7 +227,9 @@ def own_cluster(shell):
     one = shell.up()
     yield one
     one.close()
+    tracebacks = one.tracebacks()
     shell.run("down", one.name, "--remove", "--timeout", "3")
+    assert not tracebacks, tracebacks
 
 
 @pytest.fixture
