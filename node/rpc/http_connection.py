@@ -59,10 +59,12 @@ class HeaderCache:
         self._policy = policy
         self._body_bytes_max = body_bytes_max
         self._known: OrderedDict[bytes, Head] = OrderedDict()
+        self.known = self._known.get
+        """Returns the result for a header section that ``read`` has accepted before, else None."""
 
     def read(self, head: bytes) -> Head | None:
         """Parse ``head``, which is all before the empty line. None: aiohttp must handle the request."""
-        known = self._known.get(head)
+        known = self.known(head)
         if known is not None:
             return known
         parsed = self._parse(head)
@@ -263,8 +265,17 @@ class HttpConnection(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         """Answer the requests that are complete now."""
+        is_ready = self._task is None and self._writable
+        if is_ready and not self._received and not self._closing:
+            # most reads are exactly one request with known headers, and that needs no buffer
+            section, empty_line, body = data.partition(_END)
+            head = self._headers.known(section) if empty_line else None
+            if head is not None and head.body_bytes == len(body) and self._port.enter():
+                self._closing = head.is_last
+                self._answer(body)
+                return
         self._received += data
-        if self._task is None and self._writable:
+        if is_ready:
             self._answer_requests()
         elif len(self._received) > READ_AHEAD_MAX and self._transport is not None:
             self._transport.pause_reading()
@@ -283,17 +294,21 @@ class HttpConnection(asyncio.Protocol):
                 if self._task is None:
                     transport.resume_reading()
                 return
-            response = self._dispatcher.begin(body)
-            if isinstance(response, bytes):
-                self._send(response)
-                if not self._received:
-                    transport.resume_reading()
-                    return
-            else:
-                self._task = asyncio.create_task(self._send_later(response), name="rpc/http")
+            self._answer(body)
+            if not self.busy and not self._received:
+                transport.resume_reading()
+                return
         if self._received and not self._again:
             self._again = True
             asyncio.get_running_loop().call_soon(self._answer_requests)
+
+    def _answer(self, body: bytes) -> None:
+        """Send the response at once, or from a task if the method has to wait."""
+        response = self._dispatcher.begin(body)
+        if isinstance(response, bytes):
+            self._send(response)
+        else:
+            self._task = asyncio.create_task(self._send_later(response), name="rpc/http")
 
     def _next_body(self, transport: asyncio.Transport) -> bytes | None:
         """Take the next complete body out of the buffer. None if it is incomplete, or if aiohttp takes over."""

@@ -94,6 +94,45 @@ async def test_a_plain_request_and_the_next(port: Any) -> None:
     assert port._port._requests == 0
 
 
+@pytest.mark.parametrize("body", [CALL, b"", post()], ids=["a call", "no body", "a request as the body"])
+async def test_requests_with_known_headers_may_be_cut_anywhere(port: Any, body: bytes) -> None:
+    wire = await Wire.to(port)
+    expected = (await wire.ask(post(body)))[2]
+    await wire.ask(post())
+    (connection,) = port._port._connections
+    for stream, count in ((post(body), 1), (2 * post(body), 2)):
+        for cut in range(1, len(stream)):
+            before = connection.answered
+            connection.data_received(stream[:cut])  # a socket might join the two parts
+            assert connection.answered - before == cut // len(post(body))
+            connection.data_received(stream[cut:])
+            assert connection.answered - before == count
+            assert [(await wire.answer())[2] for _ in range(count)] == count * [expected]
+    assert port._port._requests == 0
+
+
+async def test_a_request_with_known_headers_waits_for_the_previous_one(port: Any, rpc: Any) -> None:
+    slow = {"jsonrpc": "2.0", "id": 2, "method": "eth_estimateGas", "params": [{"to": "0x" + rpc.OTHER.hex()}]}
+    wire = await Wire.to(port)
+    await wire.ask(post())
+    (connection,) = port._port._connections
+    connection.data_received(post(orjson.dumps(slow)))
+    connection.data_received(post())
+    assert [orjson.loads((await wire.answer())[2])["id"] for _ in range(2)] == [2, 1]
+
+
+async def test_known_headers_close_a_connection_too(port: Any) -> None:
+    for _ in range(2):
+        wire = await Wire.to(port)
+        await wire.ask(post())
+        (connection,) = port._port._connections
+        connection.data_received(post(CALL, b"Connection: close"))
+        connection.data_received(post())
+        assert connection.answered == 2
+        assert (await wire.answer())[1][b"connection"] == b"close"
+        assert await wire.ended()
+
+
 @pytest.mark.parametrize("method", ["eth_chainId", "eth_estimateGas"])  # answered at once, and later
 async def test_the_last_request_of_a_connection(port: Any, rpc: Any, method: str) -> None:
     """Python's urllib asks to close the connection after each request."""
