@@ -16,7 +16,7 @@ checks all transactions again. An incomplete record at the end is dropped.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
 from evmesh.node.chain.chain import Chain
@@ -68,14 +68,14 @@ class PoolJournal:
                     refused += 1
                     self._log.debug("transaction does not wait any more", hash=record.tx.hash, why=why)
             self._log.info("pool restored", taken=len(self._pool), refused=refused, torn_bytes=torn_bytes)
-        self._write(self._rewrite)
+        self._write()
         self._pool.on_added.append(self._on_added)
         self._pool.on_returned.append(self._on_returned)
 
     def forget(self) -> None:
         """Keep only the waiting transactions. The pool would accept those that users have reverted or dropped."""
         if self._file.size:
-            self._write(self._rewrite)
+            self._write()
 
     def close(self) -> None:
         """Close the file."""
@@ -118,22 +118,22 @@ class PoolJournal:
 
     def _on_added(self, tx: Transaction, local: bool) -> None:
         if local:
-            self._append((tx,))
+            self._write(self._encode(tx, local))
 
     def _on_returned(self, transactions: Sequence[Transaction]) -> None:
         self._returned.update(tx.hash for tx in transactions)
-        self._append(transactions)
+        self._write(self._encode_all(transactions))
 
-    def _append(self, transactions: Sequence[Transaction]) -> None:
-        if self._file.size >= self._rewrite_at:
-            self._write(self._rewrite)
-        else:
-            self._write(lambda: self._file.append(b"".join(map(self._encode, transactions))))
+    def _write(self, records: bytes | None = None) -> None:
+        """Append the records. Without records, or if the file has doubled, write it anew from the pool.
 
-    def _write(self, change: Callable[[], None]) -> None:
-        """Write to the journal. If that fails, the node continues without it and logs this once."""
+        If that fails, the node continues without the journal and logs this once.
+        """
         try:
-            change()
+            if records is None or self._file.size >= self._rewrite_at:
+                self._rewrite()
+            else:
+                self._file.append(records)
             self._complained = False
         except OSError as error:
             if not self._complained:
@@ -144,10 +144,13 @@ class PoolJournal:
         pool = self._pool
         self._returned = set(pool.known(self._returned))
         kept = (tx for tx in pool.transactions() if pool.is_local(tx.sender) or tx.hash in self._returned)
-        self._file.replace(b"".join(map(self._encode, kept)))
+        self._file.replace(self._encode_all(kept))
         self._rewrite_at = self._file.size + max(self._file.size, GROWTH_BYTES)
 
-    def _encode(self, tx: Transaction) -> bytes:
+    def _encode_all(self, transactions: Iterable[Transaction]) -> bytes:
+        return b"".join([self._encode(tx, self._pool.is_local(tx.sender)) for tx in transactions])
+
+    def _encode(self, tx: Transaction, local: bool) -> bytes:
         sidecar = self._pool.sidecar(tx.hash) if tx.type == BLOB else None
         raw = tx.encode() if sidecar is None else encode_wrapped(tx.encode(), sidecar)
-        return rlp.encode((int(self._pool.is_local(tx.sender)), raw))
+        return rlp.encode((int(local), raw))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from binascii import unhexlify
 from typing import Final
 
 
@@ -27,19 +28,13 @@ def from_data(text: object, size: int | None = None) -> bytes:
     """Decode hexadecimal with 0x and an even number of digits, to exactly ``size`` bytes if given."""
     if not isinstance(text, str):
         raise HexError("expected a hex string")
-    if text == "":
-        raise HexError("empty hex string")
-    if not text.startswith(("0x", "0X")):
-        raise HexError("hex string without 0x prefix")
+    if text[:2] not in ("0x", "0X"):
+        raise HexError("hex string without 0x prefix" if text else "empty hex string")
     digits = text[2:]
-    if len(digits) % 2:
-        raise HexError("hex string of odd length")
     try:
-        data = bytes.fromhex(digits)
+        data = unhexlify(digits)  # bytes.fromhex would ignore spaces
     except ValueError:
-        raise HexError("invalid hex string") from None
-    if 2 * len(data) != len(digits):  # fromhex ignores spaces
-        raise HexError("invalid hex string")
+        raise HexError("hex string of odd length" if len(digits) % 2 else "invalid hex string") from None
     if size is not None and len(data) != size:
         raise HexError(f"hex string has length {len(digits)}, want {size * 2}")
     return data

@@ -11,7 +11,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from copy import copy
 from dataclasses import dataclass, field, replace
-from inspect import iscoroutine
+from types import CoroutineType
 from typing import Any, Final
 
 import orjson
@@ -245,7 +245,7 @@ class Dispatcher:
             arguments = method.bind(request.get("params"))
             prepared = self._prepare(arguments)
             value = method.function(self._api, *arguments) if prepared is None else None
-            if prepared is not None or iscoroutine(value):
+            if prepared is not None or type(value) is CoroutineType:
                 return self._answer_async(request_id, method, arguments, prepared, value, started_ms, fetches)
             return self._answer(request_id, name, started_ms, self._encoded(value))
         except NotHere as missing:
@@ -272,7 +272,7 @@ class Dispatcher:
                 if prepared is not None:
                     await prepared
                     value = method.function(self._api, *arguments)
-                result: bytes | RpcError = self._encoded(await value if iscoroutine(value) else value)
+                result: bytes | RpcError = self._encoded(await value if type(value) is CoroutineType else value)
             except NotHere as missing:
                 if not fetches:
                     raise

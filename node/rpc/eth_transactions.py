@@ -22,6 +22,7 @@ from evmesh.node.types.transactions import BLOB, Transaction
 
 TRANSACTION_BYTES_MAX: Final = 5 * 512 * 1024
 """The limit for transactions that do not go to the pool. As hex, one of this size fills an HTTP body."""
+_BLOB_PREFIX: Final = bytes((BLOB,))
 
 
 def decode_transaction(raw: bytes, bytes_max: int = TRANSACTION_BYTES_MAX) -> tuple[Transaction, Sidecar | None]:
@@ -30,7 +31,7 @@ def decode_transaction(raw: bytes, bytes_max: int = TRANSACTION_BYTES_MAX) -> tu
     ``bytes_max``: of the transaction without its blobs. A larger one is not decoded.
     """
     try:
-        inner, sidecar = decode_wrapped(raw) if raw[:1] == bytes((BLOB,)) else (raw, None)
+        inner, sidecar = decode_wrapped(raw) if raw[:1] == _BLOB_PREFIX else (raw, None)
         if len(inner) > bytes_max:
             raise refused(oversized_message(len(inner), bytes_max))
         return transactions.decode(inner), sidecar
@@ -52,7 +53,7 @@ def _decoding_message(error: InvalidTransaction) -> str:
 @method("eth_sendRawTransaction")
 def send_raw_transaction(api: Api, raw: bytes) -> str | Coroutine[Any, Any, str]:
     """Add a signed transaction to this node's pool, which gossips it. Returns the hash."""
-    if raw[:1] == bytes((BLOB,)) or api.dev.mines_at_once():
+    if raw[:1] == _BLOB_PREFIX or api.dev.mines_at_once():
         return send_encoded(api, raw)
     if api.backend.chain.work.holds_back(1):
         return _add_after_block(api, raw)
