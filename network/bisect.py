@@ -2,7 +2,7 @@
 
     heads ─▶ the first height with different hashes, or the block after the head of the node that has stopped
           ─▶ execute that block on both (evmesh_replayBlock): the first transaction with different results
-          ─▶ its steps on both (evmesh_traceInBlock): the first instruction with a different effect
+          ─▶ its steps on both (bisect_steps.py): the first instruction with a different effect
           ─▶ the accounts and slots that differ after it
 
 Both nodes must have the parent of the block. All requests use JSON-RPC and change nothing. Clients of others lack these
@@ -18,12 +18,12 @@ from typing import Any, Final
 
 from evmesh.network.bisect_client import CHANGES, NO_OPERATIONS, compare_with_client, is_evmesh
 from evmesh.network.bisect_decisions import OTHER_NETWORK, find_in_decisions, first_different, status_with_decisions
+from evmesh.network.bisect_steps import find_step
+from evmesh.network.client import RpcError
 from evmesh.network.failures import Failure
-from evmesh.network.findings import Ask, Change, Finding, Json, Kind, Step, differences, state_changes
+from evmesh.network.findings import Ask, Change, Finding, Json, Kind, differences, state_changes
 from evmesh.node.types.blocks import HEADER_FIELDS, decode_block
 
-STEPS: Final = {"enableMemory": True, "enableReturnData": True}
-_COMPARED: Final = ("pc", "op", "gas", "depth", "stack", "memory", "storage", "returnData")
 _RESULTS: Final = ("error", "status", "gasUsed", "logs", "stateRoot")
 _INPUTS: Final = (
     "parentHash", "timestamp", "transactionsRoot", "gasLimit", "baseFeePerGas", "mixHash", "parentBeaconBlockRoot",
@@ -175,58 +175,24 @@ def _in_transaction(
     changes: tuple[Change, ...] = (),
 ) -> Finding:
     """Trace the transaction on both. ``changes``: how their states differ after it, if that is known."""
+    found = Finding(Kind.EXECUTION, transaction=index, transaction_hash=transaction_hash, results=results)
     if "error" in results:
-        return Finding(Kind.EXECUTION, transaction=index, transaction_hash=transaction_hash, results=results)
+        return found
     raw, operations = block
-    traces = [ask("evmesh_traceInBlock", raw, hex(index), STEPS, operations) for ask in asks]
-    step = _first_step(traces[0]["structLogs"], traces[1]["structLogs"])
-    if not changes:
-        after = [ask("evmesh_traceInBlock", raw, hex(index), CHANGES, operations)["post"] for ask in asks]
-        changes = state_changes(*after)
-    if step is None and "logs" in results:
-        step = _log_step(traces[0]["structLogs"], results["logs"])
-    only_the_root = set(results) == {"stateRoot"} and not changes and step is None
+
+    def trace(options: Json) -> list[Any]:
+        return [ask("evmesh_traceInBlock", raw, hex(index), options, operations) for ask in asks]
+
+    # a node may refuse a trace that takes too long, and the user still needs the block and the transaction
+    step, unseen = None, []
+    try:
+        step = find_step(trace, results.get("logs"))
+    except RpcError as error:
+        unseen.append(f"the instruction: {error.message}")
+    try:
+        changes = changes or state_changes(*(each["post"] for each in trace(CHANGES)))
+    except RpcError as error:
+        unseen.append(f"the changed state: {error.message}")
+    only_the_root = set(results) == {"stateRoot"} and not changes and step is None and not unseen
     kind = Kind.HASHING if only_the_root else Kind.EXECUTION
-    return Finding(
-        kind, transaction=index, transaction_hash=transaction_hash, results=results, step=step, changes=changes
-    )
-
-
-def _first_step(first: Sequence[Json], second: Sequence[Json]) -> Step | None:
-    """The first instruction with a different effect. Its effect is in the next step, its gas cost in its own."""
-    for index, (a, b) in enumerate(zip_longest(first, second)):
-        if a is None or b is None:
-            return _step(first if a is not None else second, index - 1, {"goes on": (a is not None, b is not None)})
-        before = differences(a, b, _COMPARED)
-        if before:
-            return _step(first, index - 1, before) if index else _step(first, 0, before)
-        price = differences(a, b, ("gasCost", "refund", "error"))
-        if price:
-            return _step(first, index, price)
-    return None
-
-
-def _step(steps: Sequence[Json], index: int, differs: Mapping[str, tuple[Any, Any]]) -> Step:
-    at = steps[max(0, index)]
-    return Step(max(0, index), at["pc"], at["op"], at["depth"], differs)
-
-
-def _log_step(steps: Sequence[Json], logs: tuple[Sequence[str], Sequence[str]]) -> Step | None:
-    """The LOG instruction with different logs.
-
-    Steps do not show logs, so count the LOG instructions of successful calls.
-    """
-    held: list[list[int]] = [[]]
-    for index, step in enumerate(steps):
-        while len(held) > step["depth"]:
-            inner = held.pop()
-            if int(step["stack"][-1], 16):  # the call succeeded, so its logs count
-                held[-1] += inner
-        while len(held) < step["depth"]:
-            held.append([])
-        if step["op"].startswith("LOG") and "error" not in step:
-            held[-1].append(index)
-    for index, (first, second) in zip(held[0], zip_longest(*logs), strict=False):
-        if first != second:
-            return _step(steps, index, {"log": (first, second)})
-    return None
+    return replace(found, kind=kind, step=step, changes=changes, unseen=tuple(unseen))

@@ -67,7 +67,7 @@ class Finding:
     refusal: str = ""
     """What a client of others says about the block that it refuses."""
     unseen: tuple[str, ...] = ()
-    """What could not be compared, because that client lacks the methods for it."""
+    """What could not be compared, and why: a client lacks a method, or a trace exceeds a limit."""
     decision: int | None = None
     """The number of the decision, on a development network."""
 

@@ -14,7 +14,15 @@ from evmesh.node.rpc.parameters import ParameterError, count, fields, text
 
 _DURATION: Final = re.compile(r"(\d+(?:\.\d+)?)(ns|us|µs|ms|s|m|h)")
 _MILLISECONDS: Final = {"ns": 1e-6, "us": 1e-3, "µs": 1e-3, "ms": 1.0, "s": 1e3, "m": 6e4, "h": 3.6e6}
-_STRUCT_LOG: Final = ("enableMemory", "disableStack", "disableStorage", "enableReturnData", "limit")
+_STRUCT_LOG: Final = (
+    "enableMemory",
+    "disableStack",
+    "disableStorage",
+    "enableReturnData",
+    "limit",
+    "firstStep",
+    "lastStep",
+)
 
 
 @frozen

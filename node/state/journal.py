@@ -431,6 +431,11 @@ class JournaledState:
         """The logs of this transaction."""
         return tuple(chain.from_iterable(self._logs))
 
+    @property
+    def last_log(self) -> Log:
+        """The log that ``emit_log`` has just added."""
+        return list(self._logs[-1])[-1]
+
     def emit_log(self, log: Log) -> None:
         """Add a log."""
         self.emit_logs((log,))

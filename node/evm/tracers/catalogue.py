@@ -6,12 +6,13 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from evmesh.node.evm.tracers.call_tracer import CallTracer, CallTracerConfig
+from evmesh.node.evm.tracers.checksum_tracer import ChecksumTracer
 from evmesh.node.evm.tracers.failure_tracer import FailureTracer
 from evmesh.node.evm.tracers.four_byte_tracer import FourByteTracer
 from evmesh.node.evm.tracers.mux_tracer import MuxTracer
 from evmesh.node.evm.tracers.prestate_tracer import PrestateTracer, PrestateTracerConfig
 from evmesh.node.evm.tracers.struct_log import StructLog, StructLogConfig
-from evmesh.node.evm.tracers.transaction_tracer import Budget, TransactionTracer
+from evmesh.node.evm.tracers.transaction_tracer import STEPS_MAX, Budget, TransactionTracer
 
 Config = Mapping[str, Any]
 MUXED_MAX: Final = 8
@@ -31,19 +32,24 @@ def make_tracer(name: str, config: Config, budget: Budget) -> TransactionTracer:
 
 
 def _struct_log(config: Config, budget: Budget) -> TransactionTracer:
-    limit = config.get("limit")
-    if limit is not None and (not isinstance(limit, int) or isinstance(limit, bool) or limit < 0):
-        raise TracerError("limit: expected a number of bytes")
     return StructLog(
         StructLogConfig(
             enable_memory=_flag(config, "enableMemory"),
             disable_stack=_flag(config, "disableStack"),
             disable_storage=_flag(config, "disableStorage"),
             enable_return_data=_flag(config, "enableReturnData"),
-            limit=limit or 0,
+            limit=_number(config, "limit", "bytes", 0),
+            steps=_chosen_steps(config),
         ),
         budget,
     )
+
+
+def _checksum_tracer(config: Config, budget: Budget) -> TransactionTracer:
+    every = _number(config, "every", "steps", 1)
+    if not every:
+        raise TracerError("every: expected at least 1")
+    return ChecksumTracer(_chosen_steps(config), every, budget)
 
 
 def _call_tracer(config: Config, budget: Budget) -> TransactionTracer:
@@ -77,6 +83,19 @@ def _mux_tracer(config: Config, budget: Budget) -> TransactionTracer:
     return MuxTracer(tracers, budget)
 
 
+def _chosen_steps(config: Config) -> range:
+    return range(_number(config, "firstStep", "steps", 0), _number(config, "lastStep", "steps", STEPS_MAX) + 1)
+
+
+def _number(config: Config, name: str, unit: str, default: int) -> int:
+    value = config.get(name)
+    if value is None:
+        return default
+    if not isinstance(value, int) or isinstance(value, bool) or value < 0:
+        raise TracerError(f"{name}: expected a number of {unit}")
+    return value
+
+
 def _flag(config: Config, name: str) -> bool:
     value = config.get(name)
     if value is None:
@@ -93,6 +112,7 @@ _MAKERS: Final[Mapping[str, Callable[[Config, Budget], TransactionTracer]]] = {
     "prestateTracer": _prestate_tracer,
     "4byteTracer": lambda config, budget: FourByteTracer(budget),
     "failureTracer": lambda config, budget: FailureTracer(budget),
+    "checksumTracer": _checksum_tracer,
     "muxTracer": _mux_tracer,
     "noopTracer": lambda config, budget: MuxTracer({}, budget),
 }

@@ -14,7 +14,7 @@ from evmesh.node.evm.message import Message
 from evmesh.node.evm.opcodes import Opcode
 from evmesh.node.evm.outcome import Halt, Outcome, Success
 from evmesh.node.evm.tracers.nesting import to_json
-from evmesh.node.evm.tracers.transaction_tracer import Budget, TransactionStart, TransactionTracer
+from evmesh.node.evm.tracers.transaction_tracer import STEPS_MAX, Budget, TransactionStart, TransactionTracer
 from evmesh.node.evm.tracers.words import failure, opcode_name
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import U64_MAX, Address
@@ -46,6 +46,8 @@ class StructLogConfig:
     disable_storage: bool = False
     enable_return_data: bool = False
     limit: int = 0
+    steps: range = range(STEPS_MAX)
+    """The steps to log, counted from 0. geth has no such option."""
 
 
 class StructLog(TransactionTracer):
@@ -59,6 +61,7 @@ class StructLog(TransactionTracer):
     def _restart(self) -> None:
         self._lines: list[orjson.Fragment] = []
         self._size = 0
+        self._index = -1
         self._storage: dict[Address, dict[str, str]] = {}
         self._line: dict[str, Any] | None = None
         self._frame: Frame | None = None
@@ -80,7 +83,8 @@ class StructLog(TransactionTracer):
         self._budget.step()
         self._settle()
         config = self._config
-        if config.limit and self._size > config.limit:
+        self._index += 1
+        if self._index not in config.steps or 0 < config.limit < self._size:
             return
         line: dict[str, Any] = {
             "pc": frame.pc,

@@ -49,10 +49,15 @@ class Budget:
     def step(self) -> None:
         """Count a step. Raises TraceAborted."""
         self._steps += 1
-        if self._steps % STEPS_PER_TIME_CHECK == 0 and self._expired():
-            raise TraceAborted("execution timeout")
+        if self._steps % STEPS_PER_TIME_CHECK == 0:
+            self.check_time()
         if self._steps > self._steps_max:
             raise TraceAborted(f"trace stopped: more than {self._steps_max} steps")
+
+    def check_time(self) -> None:
+        """Raise TraceAborted if the time is over."""
+        if self._expired():
+            raise TraceAborted("execution timeout")
 
     def hold(self, size: int) -> None:
         """Count ``size`` more bytes. Raises TraceAborted."""

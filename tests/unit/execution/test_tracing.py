@@ -84,6 +84,7 @@ TRACERS: list[tuple[str, dict[str, Any]]] = [
     ("prestateTracer", {}),
     ("prestateTracer", {"diffMode": True}),
     ("4byteTracer", {}),
+    ("checksumTracer", {"every": 5}),
     ("noopTracer", {}),
     ("muxTracer", {"callTracer": {"withLog": True}, "4byteTracer": None}),
 ]

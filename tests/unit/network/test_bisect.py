@@ -14,6 +14,7 @@ import pytest
 
 from evmesh.network.bisect import Finding, Kind, find_difference
 from evmesh.network.cli.bisect import result_lines
+from evmesh.network.client import RpcError
 from evmesh.network.failures import BadInput, Failure
 from evmesh.network.faults.evm_bugs import EVM_BUGS, with_bug
 from evmesh.network.repro import NO_OPERATIONS, Side, is_same, read_repro, replay_repro, write_repro
@@ -92,7 +93,7 @@ class Node:
         body = orjson.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params})
         answer = orjson.loads(asyncio.run_coroutine_threadsafe(self.dispatcher.call(body), self.loop).result(30))
         if "error" in answer:
-            raise Failure(answer["error"]["message"])
+            raise RpcError(method, answer["error"]["code"], answer["error"]["message"])
         return answer["result"]
 
 
