@@ -8,6 +8,7 @@ from typing import Any, Final
 
 import orjson
 
+from evmesh.node.execution.fees import BLOB_FEE_EXPONENT_MAX
 from evmesh.node.primitives.encodings import EncodingError, decode_text
 from evmesh.node.primitives.scalars import Address, Hash32
 
@@ -152,8 +153,8 @@ def word(value: object, field: str) -> Hash32:
 
 
 def excess_blob_gas(value: object, field: str, fraction: int) -> int:
-    """An excess blob gas. Rejects values whose fee exceeds 256 bits, because its computation would take forever."""
+    """An excess blob gas. Rejects values whose fee exceeds 256 bits."""
     found = number(value, field, 64)
-    if found > 178 * fraction:
+    if found > BLOB_FEE_EXPONENT_MAX * fraction:
         raise FieldError(field, f"{found} makes a blob fee of more than 256 bits")
     return found

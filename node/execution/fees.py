@@ -13,6 +13,8 @@ BASE_FEE_CHANGE_DENOMINATOR: Final = 8
 ELASTICITY_MULTIPLIER: Final = 2
 INITIAL_BASE_FEE: Final = 1_000_000_000
 """The base fee of the first block that has one (EIP-1559)."""
+BLOB_FEE_EXPONENT_MAX: Final = 178
+"""e to this power has more than 256 bits."""
 
 
 def base_fee(parent: Header) -> int:
@@ -45,8 +47,15 @@ def fake_exponential(factor: int, numerator: int, denominator: int) -> int:
 
 @lru_cache(maxsize=256)
 def blob_base_fee(excess: int, rules: BlobRules) -> int:
-    """The price of blob gas in a block with this excess blob gas, in wei."""
-    return fake_exponential(rules.min_base_fee, excess, rules.base_fee_update_fraction)
+    """The price of blob gas in a block with this excess blob gas, in wei.
+
+    It stops at the largest word. No chain gets there, because nobody could pay for the blobs. But a genesis file or an
+    unchecked header can have any excess, and the series would then not end in years.
+    """
+    fraction = rules.base_fee_update_fraction
+    if excess > BLOB_FEE_EXPONENT_MAX * fraction:
+        return U256_MAX
+    return min(fake_exponential(rules.min_base_fee, excess, fraction), U256_MAX)
 
 
 def excess_blob_gas(parent: Header, spec: Spec) -> int | None:

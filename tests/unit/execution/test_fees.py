@@ -4,7 +4,7 @@ import pytest
 
 from evmesh.node.execution.fees import INITIAL_BASE_FEE, base_fee, blob_base_fee, excess_blob_gas, fake_exponential
 from evmesh.node.forks import cancun, osaka, paris, prague
-from evmesh.node.primitives.scalars import GWEI
+from evmesh.node.primitives.scalars import GWEI, U64_MAX, U256_MAX
 from tests.unit.execution.world import World
 
 BLOB = 2**17
@@ -83,3 +83,12 @@ def test_blob_base_fee() -> None:
     assert blob_base_fee(2_314_057, cancun.SPEC.blobs) == 1
     assert blob_base_fee(2_314_058, cancun.SPEC.blobs) == 2
     assert blob_base_fee(10 * 2**20, cancun.SPEC.blobs) == 23
+
+
+@pytest.mark.parametrize("fraction", [1, 7, 3_338_477, 11_684_671])
+def test_the_blob_base_fee_is_exact_as_long_as_it_fits_into_a_word(fraction):
+    rules = replace(cancun.SPEC.blobs, base_fee_update_fraction=fraction)
+    for tenths in range(1760, 1800):
+        excess = fraction * tenths // 10
+        assert blob_base_fee(excess, rules) == min(fake_exponential(1, excess, fraction), U256_MAX)
+    assert blob_base_fee(177 * fraction, rules) < blob_base_fee(U64_MAX, rules) == U256_MAX
