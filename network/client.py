@@ -160,11 +160,18 @@ class NodeClient:
         return answer["result"]
 
     def _post(self, body: Any) -> Any:
-        _, content = self._exchange("POST", self._path, _JSON.encode(body).encode())
+        content = self._send(_JSON.encode(body).encode())
         try:
             return json.loads(content)
         except ValueError:
             raise NodeUnreachable(f"{self.name}: {self.url} does not answer with JSON-RPC") from None
+
+    def _send(self, body: bytes) -> bytes:
+        return self._exchange("POST", self._path, body)[1]
+
+    def _unreachable(self, error: Exception) -> NodeUnreachable:
+        problem = str(error) or type(error).__name__
+        return NodeUnreachable(f"{self.name} does not answer at {self.url}: {problem}", self.hint)
 
     def _headers(self) -> dict[str, str]:
         """Of a request with a body."""
@@ -185,9 +192,7 @@ class NodeClient:
                 # try again only if the node closed the connection before it read the request
                 stale = isinstance(error, http.client.RemoteDisconnected | ConnectionResetError | BrokenPipeError)
                 if kept is None or attempt or not stale:
-                    raise NodeUnreachable(
-                        f"{self.name} does not answer at {self.url}: {str(error) or type(error).__name__}", self.hint
-                    ) from error
+                    raise self._unreachable(error) from error
             except BaseException:
                 connection.close()  # an interrupted connection cannot be used again
                 raise

@@ -14,6 +14,7 @@ from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import BadInput, Failure
 from evmesh.network.faults.kinds import bug_of
 from evmesh.network.findings import Ask
+from evmesh.network.long_requests import LongRequestClient
 from evmesh.network.provision import read_secret
 from evmesh.node.chain.genesis import GenesisError, parse_genesis
 from evmesh.node.config import ConfigError, load_config
@@ -40,7 +41,7 @@ def any_node(
     its methods that are not on the port of the Engine API.
     """
     if text.startswith("http://"):
-        return AnyNode(text, NodeClient(text).call)
+        return AnyNode(text, LongRequestClient(text).call)
     folder = Path(text)
     if (folder / "node.toml").is_file():
         return _stopped(folder, folder.name, stack)
@@ -52,7 +53,7 @@ def any_node(
                 return _stopped(run.node_dir(node.name), node.name, stack)
             refuse_paused(run, node.name)
             folder = run.node_dir(node.name)
-            answering = NodeClient(node.url, node.name)
+            answering = LongRequestClient(node.url, node.name)
             more = None if client_rpc is None else NodeClient(client_rpc)
             client = _executing(folder, answering, more) if executing else None
             return client or AnyNode(node.name, answering.call, folder)

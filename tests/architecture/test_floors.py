@@ -68,6 +68,7 @@ LAZY_IMPORTS: dict[tuple[str, str], str] = {
     ("node.evm.precompiles.modexp", "gmpy2"): "few blocks use this precompile; start-up need not pay",
     ("node.rpc.server", "node.rpc.web_server"): "aiohttp takes long to load, and the usual requests do not need it",
     ("node.runtime.http_client", "aiohttp"): "only a node with another execution client needs it",
+    ("network.long_requests", "aiohttp"): "only requests with blocks of megabytes need it",
     ("network.page.process", "network.page.server"): "the page costs nothing until somebody opens it",
     ("node.runtime.event_loop", "uvloop"): "the one loop switch: the fast event loop where it is installed",
     ("node.storage.lmdb_locks", "lmdb"): "each command imports the module, and few delete a database",
