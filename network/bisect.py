@@ -1,6 +1,7 @@
 """Finds where two nodes start to differ: the first block, then its transaction and instruction, and the changed state.
 
-    heads ─▶ the first height with different hashes, or the block after the head of the node that has stopped
+    heads ─▶ the first height with different hashes, or the block after the head of the node that has stopped,
+             or if the heads are equal, the proposals that a node has refused (debug_getBadBlocks)
           ─▶ execute that block on both (evmesh_replayBlock): the first transaction with different results
           ─▶ its steps on both (bisect_steps.py): the first instruction with a different effect
           ─▶ the accounts and slots that differ after it
@@ -17,7 +18,13 @@ from itertools import zip_longest
 from typing import Any, Final
 
 from evmesh.network.bisect_client import CHANGES, NO_OPERATIONS, compare_with_client, is_evmesh
-from evmesh.network.bisect_decisions import OTHER_NETWORK, find_in_decisions, first_different, status_with_decisions
+from evmesh.network.bisect_decisions import (
+    OTHER_NETWORK,
+    find_in_decisions,
+    first_different,
+    on_state,
+    status_with_decisions,
+)
 from evmesh.network.bisect_steps import find_step
 from evmesh.network.client import RpcError
 from evmesh.network.failures import Failure
@@ -37,8 +44,14 @@ def find_difference(first: Ask, second: Ask) -> Finding:
     """Compare two nodes of a network. Raises Failure if that is not possible."""
     asks = (first, second)
     statuses = [status for status in map(status_with_decisions, asks) if status is not None]
-    if len(statuses) == len(asks):
-        return find_in_decisions(asks, statuses, compare_block)
+    found = find_in_decisions(asks, statuses, compare_block) if len(statuses) == len(asks) else _in_chains(asks)
+    if found.kind is Kind.NONE and found.refused_by is None and all(map(is_evmesh, asks)):
+        return _in_proposals(asks, found)
+    return found
+
+
+def _in_chains(asks: Sequence[Ask]) -> Finding:
+    first, second = asks
     if _hash(first, "earliest") != _hash(second, "earliest"):
         raise Failure(OTHER_NETWORK)
     heads = [int(ask("eth_blockNumber"), 16) for ask in asks]
@@ -49,6 +62,33 @@ def find_difference(first: Ask, second: Ask) -> Finding:
         return Finding(Kind.NONE, common, (_hash(first, common),) * 2)
     ahead = heads.index(max(heads))
     return _block_that_one_lacks(asks, ahead, common + 1)
+
+
+def _in_proposals(asks: Sequence[Ask], same: Finding) -> Finding:
+    """Compare the blocks that either node has refused after their common head. Without a quorum no chain has them."""
+    unseen = []
+    for refused_by, ask in enumerate(asks):
+        for bad in ask("debug_getBadBlocks"):
+            if bad["block"]["parentHash"] != same.hashes[0]:
+                continue
+            both = asks if same.decision is None else [on_state(each, bad["stateBefore"]) for each in asks]
+            try:
+                found = compare_block(both, bad["rlp"], bad["operations"])
+            except RpcError as error:  # a lying node can propose what no node can replay
+                unseen.append(f"the refused proposal {bad['hash']}: {error.message}")
+                continue
+            if found is not None:
+                return replace(
+                    found,
+                    number=int(bad["block"]["number"], 16),
+                    hashes=(bad["hash"], None) if refused_by else (None, bad["hash"]),
+                    refused_by=refused_by,
+                    raw_block=bad["rlp"],
+                    operations=bad["operations"],
+                    decision=same.decision,
+                    is_proposal=True,
+                )
+    return replace(same, unseen=tuple(unseen))
 
 
 def _hash(ask: Ask, number: int | str) -> str:

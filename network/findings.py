@@ -69,7 +69,9 @@ class Finding:
     unseen: tuple[str, ...] = ()
     """What could not be compared, and why: a client lacks a method, or a trace exceeds a limit."""
     decision: int | None = None
-    """The number of the decision, on a development network."""
+    """The number of the decision, on a development network. For a proposal: the last one before it."""
+    is_proposal: bool = False
+    """Whether the block is in neither chain."""
 
 
 def differences(first: Json, second: Json, names: Sequence[str]) -> dict[str, tuple[Any, Any]]:

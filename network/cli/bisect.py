@@ -100,7 +100,7 @@ def result_lines(found: Finding, names: tuple[str, str]) -> list[str]:
     """The result, with a fact in each line."""
     if found.kind is Kind.NONE:
         if found.refused_by is None:
-            return [f"no difference: both are at #{found.number} {found.hashes[0]}"]
+            return [f"no difference: both are at #{found.number} {found.hashes[0]}", *_unseen_lines(found)]
         behind = names[found.refused_by]
         lacks = f"decision {found.decision}" if found.number is None else f"block #{found.number}"
         return [f"no difference: {behind} has no {lacks} yet, but would execute it with the same result"]
@@ -108,13 +108,20 @@ def result_lines(found: Finding, names: tuple[str, str]) -> list[str]:
         lines = [f"decision     {found.decision}, with orders of users and no block"]
     elif found.refused_by is not None:
         refusing, other = names[found.refused_by], names[1 - found.refused_by]
-        lines = [f"block        #{found.number} {found.hashes[1 - found.refused_by]} of {other}; {refusing} rejects it"]
+        whose = f", a proposal that {refusing} rejects" if found.is_proposal else f" of {other}; {refusing} rejects it"
+        lines = [f"block        #{found.number} {found.hashes[1 - found.refused_by]}{whose}"]
     else:
         lines = [
             f"block        #{found.number}  {names[0]} {found.hashes[0]}",
             f"             {names[1]} {found.hashes[1]}",
         ]
         lines += [_pair("header", name, pair, names) for name, pair in found.header.items()]
+    return lines + detail_lines(found, names)
+
+
+def detail_lines(found: Finding, names: tuple[str, str]) -> list[str]:
+    """What differs inside the block."""
+    lines = []
     if found.transaction is not None:
         lines.append(f"transaction  {found.transaction} {found.transaction_hash}")
     lines += [_pair("result", name, pair, names) for name, pair in found.results.items()]
@@ -125,8 +132,11 @@ def result_lines(found: Finding, names: tuple[str, str]) -> list[str]:
     lines += [_pair("left", f"{change.account} {change.what}", change.values, names) for change in found.changes]
     if found.refusal:
         lines.append(f"refusal      {found.refusal}")
-    lines += [f"not seen     {what}" for what in found.unseen]
-    return [*lines, f"→ {found.kind.value}"]
+    return [*lines, *_unseen_lines(found), f"→ {found.kind.value}"]
+
+
+def _unseen_lines(found: Finding) -> list[str]:
+    return [f"not seen     {what}" for what in found.unseen]
 
 
 def _pair(label: str, name: str, pair: tuple[Any, Any], names: tuple[str, str]) -> str:

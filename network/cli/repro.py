@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from evmesh.network.cli.bisect import result_lines
+from evmesh.network.cli.bisect import detail_lines
 from evmesh.network.cli.output import Output
 from evmesh.network.cli.progress import progress
 from evmesh.network.failures import EXIT_DISAGREEMENT
@@ -26,7 +26,7 @@ def show_again(file: Path, out: Output) -> int:
         out.line(f"no difference: {first.name} and {second.name} have the same result for block #{repro.number}")
     else:
         out.line(f"block        #{repro.number} on the state after {len(repro.blocks)} executed blocks")
-        out.lines(result_lines(found, (first.name, second.name))[2:])
+        out.lines(detail_lines(found, (first.name, second.name)))
     for side in repro.sides:
         if side.bug:
             out.line(f"{side.name} has the seeded bug {side.bug}")

@@ -123,6 +123,7 @@ class Chain:
             pinned,
         )
         self._payloads.head_of_chain = lambda: self._head.head
+        self.bad_blocks = self._payloads.bad_blocks
         self._runtime = runtime
         self.time_of_next: Callable[[Header], int] | None = None
         """Set where users move a development chain's clock (chain/ledger.py)."""

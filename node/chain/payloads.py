@@ -12,6 +12,7 @@ from contextlib import suppress
 from dataclasses import field
 from typing import Final, ParamSpec, TypeVar
 
+from evmesh.node.chain.bad_blocks import BadBlock, BadBlocks
 from evmesh.node.chain.candidates import Candidate, Candidates
 from evmesh.node.chain.feed import Executed
 from evmesh.node.chain.ground import preimages
@@ -34,7 +35,7 @@ from evmesh.node.telemetry.logs import Log
 from evmesh.node.trie.nodes import MissingNode
 from evmesh.node.types.blocks import Block, Header
 from evmesh.node.types.invalid import InvalidBlock, InvalidTransaction
-from evmesh.node.types.operations import Operation
+from evmesh.node.types.operations import Operation, encode_operations
 from evmesh.node.types.transactions import Transaction
 
 
@@ -92,6 +93,7 @@ class Payloads:
         """Set by the chain."""
         self._too_slow: dict[Hash32, None] = {}
         """Hashes of transactions that took longer than ALONE_MS_MAX, oldest first."""
+        self.bad_blocks = BadBlocks()
         self._pinned = pinned
         self.ahead = None if pinned is None else ReadingAhead(pinned, runtime, log, self._rehearse)
         self._tried: Transaction | None = None
@@ -150,7 +152,9 @@ class Payloads:
                 gas = sum(tx.gas_limit for tx in block.transactions) if self._views.with_grounds else 0
                 candidate = await self.run_with_facts(gas, self._execute, block, parent, operations)
         except (InvalidBlock, InvalidTransaction) as refusal:
-            return PayloadStatus(valid=False, reason=str(refusal.reason), facts=dict(refusal.facts))
+            reason, state = str(refusal.reason), self._views.ground(parent).root
+            self.bad_blocks.add(BadBlock(block.hash, block.encode(), encode_operations(operations), state, reason))
+            return PayloadStatus(valid=False, reason=reason, facts=dict(refusal.facts))
         self._candidates.add(candidate)
         self._publish_executed(block, began_ms, built=False)
         return PayloadStatus(valid=True)

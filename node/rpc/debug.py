@@ -9,6 +9,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import Annotated, Any, Final, ParamSpec, TypeVar
 
+from evmesh.node.chain.bad_blocks import BadBlock
+from evmesh.node.chain.contents import Contents
 from evmesh.node.crypto.hashes import EMPTY_TRIE_ROOT
 from evmesh.node.evm.tracers.catalogue import TracerError, make_tracer
 from evmesh.node.evm.tracers.nesting import writable
@@ -132,6 +134,8 @@ def make_replay(
     parent = chain.header_by_hash(block.header.parent_hash)
     if parent is None:
         raise refused(f"parent {to_data(block.header.parent_hash)} not found")
+    if block.number != parent.number + 1:
+        raise refused(f"the block has number {block.number}, but its parent has {parent.number}")
     require_state(chain, parent)
     if state is not None and state != EMPTY_TRIE_ROOT and not is_state_root(state, chain.nodes_at(parent)):
         raise refused(f"this node has no state with the root {to_data(state)}")
@@ -368,6 +372,20 @@ def get_raw_block_access_list(api: Api, block: BlockId) -> str:
 
 
 @method("debug_getBadBlocks")
-def get_bad_blocks(api: Api) -> list[Json]:
-    """Invalid blocks that were seen. Always empty, because this node does not keep them."""
-    return []
+async def get_bad_blocks(api: Api) -> list[Json]:
+    """Up to ten blocks that failed execution since the node's start, the newest first, with transaction hashes.
+
+    ``operations`` and ``stateBefore`` are the further arguments of evmesh_replayBlock.
+    """
+    return await api.trace_lane.run(lambda: list(map(_bad_block, api.backend.chain.bad_blocks.latest)))
+
+
+def _bad_block(bad: BadBlock) -> Json:
+    return {
+        "hash": to_data(bad.hash),
+        "block": encoding.block(Contents(decoded_block(bad.encoded)), full_transactions=False),
+        "rlp": to_data(bad.encoded),
+        "reason": bad.reason,
+        "operations": to_data(bad.operations),
+        "stateBefore": to_data(bad.state_before),
+    }

@@ -2,7 +2,10 @@
 
 import re
 
+import pytest
+
 from evmesh.network.cluster.readiness import wait_until
+from evmesh.node.rpc.backend import RpcLimits
 
 
 def test_a_seeded_bug_is_found_and_gone_after_a_plain_restart(shell):
@@ -61,6 +64,47 @@ def test_why_says_who_refuses_whose_proposals_when_a_bug_stops_a_bft_network(she
         (cluster.run_dir / "n1" / "evm-bug").unlink()
         said = r"Cause: n0: refused what n1 proposed for #\d+ \(INVALID_GAS_USED\)\nCause: n1: refused what n0 proposed"
         wait_until(lambda: re.search(said, cluster.run("why")[1]), 30, "both nodes to refuse a proposal")
+    finally:
+        cluster.close()
+        shell.run("down", cluster.name, "--remove", "--timeout", "3")
+
+
+@pytest.mark.parametrize("options", [(), ("--dev",)])
+def test_a_proposal_without_a_quorum_is_compared(shell, tmp_path, options):
+    cluster = shell.up("--name", "split", "--nodes", "2", *options)
+    try:
+        cluster.json("deploy", "examples/Counter.json", "--from", "0")
+        cluster.json("restart", "n1", "--mutate", "sstore-gas-off-by-one")
+        sent = cluster.json("call", "Counter.increment", "--from", "0", "--wait", "none")
+        wait_until(lambda: any(each.call("debug_getBadBlocks") for each in cluster.clients), 20, "a refused proposal")
+        code, out, err = cluster.run("bisect", "n0", "n1", "--repro", str(tmp_path / "part.json"))
+        assert code == 3, out + err
+        assert "a proposal that" in out
+        for text in (out, shell.run("replay", str(tmp_path / "part.json"))[1]):
+            assert sent["hash"] in text
+            assert "gasCost: n0 20000, n1 20001" in text
+    finally:
+        cluster.close()
+        shell.run("down", cluster.name, "--remove", "--timeout", "3")
+
+
+def test_a_block_that_is_too_large_for_an_http_request_is_compared(shell):
+    cluster = shell.up("--name", "large", "--dev", "--gas-limit", "200000000")
+    try:
+        cluster.json("restart", "n3", "--mutate", "sstore-gas-off-by-one")
+        call = cluster.clients[0].call
+        call("evm_setIntervalMining", 0)
+        call("evm_setAutomine", False)
+        sender = {"from": call("eth_accounts")[0], "gas": hex(2_000_000)}
+        for _ in range(23):
+            call("eth_sendTransaction", {**sender, "to": sender["from"], "data": bytes(120_000)})
+        storing = call("eth_sendTransaction", {**sender, "data": "0x600160005500"})
+        call("evm_mine")
+        assert len(call("debug_getRawBlock", "latest")) > RpcLimits().request_bytes_max
+        code, out, err = cluster.run("bisect", "n0", cluster.clients[3].url)
+        assert code == 3, out + err
+        assert f"transaction  23 {storing}" in out
+        assert "instruction  SSTORE" in out
     finally:
         cluster.close()
         shell.run("down", cluster.name, "--remove", "--timeout", "3")

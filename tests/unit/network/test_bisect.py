@@ -6,6 +6,7 @@ import asyncio
 import json
 import threading
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -245,6 +246,47 @@ def test_equal_chains_and_one_that_merely_lags(
     behind = run(loop, _follower(genesis(), blocks[:20]))
     found = find_difference(node.ask, behind.ask)
     assert (found.kind, found.number, found.refused_by) == (Kind.NONE, 21, 1)
+
+
+@pytest.mark.parametrize("convicting", [(), (3,)])
+def test_a_refused_proposal_is_compared_until_the_chain_goes_on(convicting, loop):
+    _, blocks = run(loop, _chain_with_the_program(3, 3, convicting))
+    node = run(loop, _follower(genesis(), blocks[:2]))
+    spoiled = run(loop, _follower(with_bug(genesis(), "sar-logical"), blocks, convicting))
+    for refused_by, asks in enumerate(((spoiled.ask, node.ask), (node.ask, spoiled.ask))):
+        found = find_difference(*asks)
+        assert (found.number, found.refused_by, found.is_proposal, found.step.opcode) == (3, refused_by, True, "SAR")
+        assert found.hashes[1 - refused_by] == "0x" + blocks[2].hash.hex()
+        assert (found.operations != NO_OPERATIONS) == bool(convicting)
+    for each in (node, spoiled):
+        run(loop, finalize(each.chain, run(loop, build(each.chain, each.chain.head))))
+    assert find_difference(node.ask, spoiled.ask).kind is Kind.NONE
+
+
+@pytest.mark.parametrize(
+    "lie",
+    [
+        {"state_root": bytes(32)},
+        {"number": 0},
+        {"number": 2**63},
+        {"timestamp": 0},
+        {"gas_limit": 0},
+        {"excess_blob_gas": 2**63},
+    ],
+    ids=str,
+)
+def test_a_false_proposal_is_listed_but_is_no_difference(lie, honest, loop):
+    _, blocks = honest
+    first, second = (run(loop, _follower(genesis(), blocks[:2])) for _ in range(2))
+    false = replace(blocks[2], header=replace(blocks[2].header, **lie))
+    status = run(loop, first.chain.new_payload(false))
+    [listed] = first.ask("debug_getBadBlocks")
+    assert (listed["rlp"], listed["reason"]) == ("0x" + false.encode().hex(), status.reason)
+    assert listed["hash"] == listed["block"]["hash"] == "0x" + false.hash.hex()
+    found = find_difference(first.ask, second.ask)
+    assert found.kind is Kind.NONE
+    if lie == {"number": 0}:
+        assert result_lines(found, ("a", "b"))[1].startswith(f"not seen     the refused proposal {listed['hash']}")
 
 
 def test_other_input_and_other_networks(honest: tuple[Node, list[Block]], loop: asyncio.AbstractEventLoop) -> None:

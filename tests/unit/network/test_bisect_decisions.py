@@ -25,10 +25,10 @@ from evmesh.node.storage.database import MemoryDatabase
 from evmesh.node.telemetry.metrics import Metrics
 from evmesh.node.txpool.pool import PoolConfig, TxPool
 from evmesh.node.types.decisions import Mine, Return, TakeSnapshot, Write
-from evmesh.node.types.operations import SetBalance
+from evmesh.node.types.operations import SetBalance, SetCode
 from tests.builders import CHAIN_ID, genesis_json, inline_runtime, make_chain, transfer
 from tests.builders import test_log as quiet_log
-from tests.unit.chain.test_ledger import SOMEBODY, decide, order
+from tests.unit.chain.test_ledger import SOMEBODY, build, decide, order
 
 WRITER = Address(b"\x77" * 20)
 """Writes 1 to slot 0."""
@@ -117,3 +117,13 @@ async def test_a_known_decision_with_another_body_is_not_called_valid() -> None:
     emptied = replace(decision, transactions=())
     with pytest.raises(Failure, match="body does not belong to its header"):
         await asyncio.to_thread(node.ask, "evmesh_checkDecision", "0x" + emptied.encode().hex())
+
+
+async def test_a_refused_proposal_is_compared_on_the_state_that_users_have_written():
+    good, bad = Node(), Node("sstore-gas-off-by-one")
+    await order([good, bad], Write((SetCode(SOMEBODY, bytes.fromhex("600160005500")),)))
+    proposal = await build(good, transfer(0, 0, to=SOMEBODY, gas_limit=200_000))
+    assert not (await bad.ledger.new_payload(proposal)).valid
+    found = await compared(good, bad)
+    assert (found.is_proposal, found.refused_by, found.decision) == (True, 1, 1)
+    assert found.step.opcode == "SSTORE"
