@@ -158,11 +158,11 @@ class Chain:
         attributes: PayloadAttributes,
         candidates: Sequence[Transaction],
         deadline_ms: int,
-        patient: bool = False,
+        fetch_until_ms: int | None = None,
     ) -> BuiltBlock:
         """Build a block on ``parent_hash`` and keep it as a candidate (``Payloads.build``). Raises UnknownParent."""
         async with self.work:
-            return await self._payloads.build(parent_hash, attributes, candidates, deadline_ms, patient)
+            return await self._payloads.build(parent_hash, attributes, candidates, deadline_ms, fetch_until_ms)
 
     def forget_candidates(self) -> None:
         """Drop the blocks that were executed but not stored."""

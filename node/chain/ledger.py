@@ -30,6 +30,7 @@ from evmesh.node.chain.carry_out import (
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.ground import Ground
 from evmesh.node.chain.head import ForkchoiceError, Step
+from evmesh.node.chain.intervals import Intervals, is_for_interval
 from evmesh.node.chain.kept_blocks import GAS_OF_SENDER
 from evmesh.node.chain.order_queue import DONE_KEPT, OrderQueue
 from evmesh.node.chain.payloads import PayloadStatus, UnknownParent
@@ -48,13 +49,11 @@ from evmesh.node.state.view import EmptyView, StateView
 from evmesh.node.storage import schema
 from evmesh.node.types.blocks import Block, Header, changed, decode_block, decode_header
 from evmesh.node.types.decisions import (
-    ORDER_ID_BYTES,
     Content,
     Drop,
     Keep,
     MalformedDecision,
     Mine,
-    Ordered,
     Position,
     Reset,
     Write,
@@ -70,6 +69,10 @@ SEALS_KEPT: Final = 1024
 HEADERS_KEPT: Final = 1024
 GAS_OF_OPERATION: Final = 20_000
 """As for SSTORE: a change to the state by a user takes about as long."""
+USER_BLOCK_MS: Final = 1_000
+"""The time for the transactions of a block that a user orders. Rounds of bft fail until their timeout is as long."""
+USER_BLOCK_ALONE_MS: Final = 20_000
+"""The same if no other node waits for the block."""
 
 
 @frozen
@@ -105,15 +108,12 @@ class Ledger:
         self._lock = asyncio.Lock()
         self._changed = asyncio.Event()
         """Set after each decision."""
-        self._block_ms = runtime.clock.monotonic_ms()
-        """The time when the chain's head changed, or should have changed."""
-        self._own_order = b""
-        """The id of this node's latest order for a block at an interval."""
         self.on_dropped: Callable[[Drop | Reset], None] = lambda order: None
         """Called when users drop waiting transactions."""
         self.on_undone: Callable[[], None] = lambda: None
         """Called after a decision that went back to an earlier block or dropped transactions."""
         self.queue = OrderQueue()
+        self._intervals = Intervals(self.queue, runtime.clock)
         self.head, self.position = self._open()
         chain.time_of_next = self.next_timestamp
 
@@ -197,11 +197,13 @@ class Ledger:
     def block_due_ms(self) -> int | None:
         """When the next block is due, on the monotonic clock. None unless blocks come only at intervals."""
         settings = self.position.settings
-        return None if settings.automine or settings.interval_ms is None else self._block_ms + settings.interval_ms
+        if settings.automine or settings.interval_ms is None:
+            return None
+        return self._intervals.began_ms + settings.interval_ms
 
-    def has_executed(self, order_id: bytes) -> bool:
-        """Whether any decision has executed this order. The queue knows only those of the last decisions."""
-        return self._database.get(schema.order(order_id)) is not None
+    def is_obsolete(self, order_id: bytes) -> bool:
+        """Whether the order's interval has ended, or any decision has executed it. The queue knows only recent ones."""
+        return self._intervals.is_obsolete(order_id) or self._database.get(schema.order(order_id)) is not None
 
     def is_at_snapshot(self, number: int) -> bool:
         """Whether there is a snapshot with this number, and nothing has changed since."""
@@ -237,10 +239,11 @@ class Ledger:
                 # a user may just have replaced what still waits here
                 sent = {(tx.sender, tx.nonce): None for tx in order.transactions}
                 candidates = [*order.transactions, *(tx for tx in candidates if (tx.sender, tx.nonce) not in sent)]
-                blocks = await self._mine(order, attributes, candidates, deadline_ms)
+                by_user = not is_for_interval(content.orders[0].id)
+                blocks = await self._mine(order, attributes, candidates, deadline_ms, by_user)
                 content = Content(content.clock, content.orders, blocks)
             elif order is None and candidates and self.position.settings.automine:
-                blocks = await self._mine(Mine(), attributes, candidates, deadline_ms)
+                blocks = await self._mine(Mine(), attributes, candidates, deadline_ms, by_user=False)
                 content = Content(content.clock, (), blocks if blocks[0].transactions else ())
             outcome = await self._outcome(content)
             empty = not (content.orders or content.blocks)
@@ -250,10 +253,19 @@ class Ledger:
             return BuiltDecision(block)
 
     async def _mine(
-        self, order: Mine, attributes: PayloadAttributes, candidates: Sequence[Transaction], deadline_ms: int
+        self,
+        order: Mine,
+        attributes: PayloadAttributes,
+        candidates: Sequence[Transaction],
+        deadline_ms: int,
+        by_user: bool,
     ) -> tuple[Block, ...]:
         """Build blocks after the chain's head, according to the settings: fewer than ordered if the time is up."""
         settings, parent, clock = self.position.settings, self._chain.head, self._clock()
+        now_ms, fill_until_ms = self._runtime.clock.monotonic_ms(), deadline_ms
+        if by_user:  # the user expects all waiting transactions that fit, also on a slow machine
+            alone = self._chain.genesis.consensus.facts.alone
+            fill_until_ms = max(deadline_ms, now_ms + (USER_BLOCK_ALONE_MS if alone else USER_BLOCK_MS))
         blocks: list[Block] = []
         for index in range(order.blocks):
             randao = settings.prev_randao
@@ -268,7 +280,8 @@ class Ledger:
             )
             some = candidates[: self._transactions_max]
             patient = index == 0 and bool(order.transactions)  # the user expects these in the first block
-            built = await self._chain.build_payload(parent.hash, chosen, some, deadline_ms, patient)
+            fetch_until_ms = (now_ms + deadline_ms) // 2 if patient else None
+            built = await self._chain.build_payload(parent.hash, chosen, some, fill_until_ms, fetch_until_ms)
             parent = built.block.header
             settings = after_block(settings, parent, clock)
             blocks.append(built.block)
@@ -401,12 +414,7 @@ class Ledger:
             ground = ground or Ground(block.state_root)
             step = Step(outcome.batch, ground, outcome.returned, outcome.written)
             await self._chain.forkchoice_updated(block.hash, block.hash, block.hash, {}, step)
-            if position.head != self.position.head:
-                now_ms, interval_ms = self._runtime.clock.monotonic_ms(), self.position.settings.interval_ms or 0
-                due_ms = self._block_ms + interval_ms
-                # the interval starts when the block was due, so that consensus does not slow the chain
-                self._block_ms = due_ms if 0 <= now_ms - due_ms < interval_ms else now_ms
-                self.queue.drop(self._own_order)
+            self._intervals.on_decision(taken.block.number, self.position, position)
             self.head, self.position = taken.block.header, position
             self._headers.put(self.head.number, self.head)
             self._possible.clear()
@@ -418,20 +426,16 @@ class Ledger:
         self._changed.set()
 
     async def make_blocks_at_intervals(self) -> None:
-        """Order a block whenever the interval has passed, as long as users want blocks at intervals.
-
-        All nodes do this, so it needs no messages. The first of these blocks makes the other orders obsolete.
-        """
+        """Order a block whenever the interval has passed, as long as users want blocks at intervals."""
         while True:
             self._changed.clear()
             interval_ms = self.position.settings.interval_ms
             if interval_ms is None:
                 await self._changed.wait()
                 continue
-            left_ms = self._block_ms + interval_ms - self._runtime.clock.monotonic_ms()
+            left_ms = self._intervals.began_ms + interval_ms - self._runtime.clock.monotonic_ms()
             if left_ms <= 0:
-                self._own_order = keccak256(b"interval" + self.head.hash)[:ORDER_ID_BYTES]
-                self.queue.add(Ordered(self._own_order, Mine()))
+                self._intervals.order_block(self.head.number)
             with suppress(TimeoutError):
                 async with asyncio.timeout(left_ms / 1000 if left_ms > 0 else None):
                     await self._changed.wait()

@@ -205,18 +205,18 @@ class Payloads:
         attributes: PayloadAttributes,
         candidates: Sequence[Transaction],
         deadline_ms: int,
-        patient: bool = False,
+        fetch_until_ms: int | None = None,
     ) -> BuiltBlock:
         """Build a block on ``parent_hash``. Adds no more of the ``candidates`` after ``deadline_ms`` (monotonic).
 
-        ``patient``: spend up to half of the time on facts of the pinned block, before candidates are left out.
+        ``fetch_until_ms``: wait so long for facts of the pinned block, before candidates are left out.
         """
         parent = self._views.header(parent_hash)
         if parent is None:
             raise UnknownParent(f"0x{parent_hash.hex()}")
         began_ms = self._runtime.clock.monotonic_ms()
         with WarnWhileRunning(self._log, "a block is still being built", height=parent.number + 1):
-            built = await self._build_patiently(parent, attributes, candidates, deadline_ms) if patient else None
+            built = await self._build_patiently(parent, attributes, candidates, deadline_ms, fetch_until_ms)
             built = built or await self._build_with_facts(parent, attributes, candidates, deadline_ms)
         result = built.result
         self._keep_preimages(result)
@@ -225,13 +225,17 @@ class Payloads:
         return built
 
     async def _build_patiently(
-        self, parent: Header, attributes: PayloadAttributes, candidates: Sequence[Transaction], deadline_ms: int
+        self,
+        parent: Header,
+        attributes: PayloadAttributes,
+        candidates: Sequence[Transaction],
+        deadline_ms: int,
+        until_ms: int | None,
     ) -> BuiltBlock | None:
         """Build also with the transactions that are still being rehearsed. None if facts do not come in time."""
-        if self._pinned is None:
+        if self._pinned is None or until_ms is None:
             return None
         clock, gas = self._runtime.clock, sum(tx.gas_limit for tx in candidates)
-        until_ms = (clock.monotonic_ms() + deadline_ms) // 2
         with suppress(CannotFetch, TimeoutError):
             while clock.monotonic_ms() < until_ms:
                 try:

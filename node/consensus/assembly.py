@@ -56,7 +56,7 @@ def bft_driver(
 
     ``on_demand``: nothing is decided while nothing waits.
     """
-    settings = BftSettings(block_time_ms, on_demand, Timeouts.paced(block_time_ms))
+    settings = BftSettings(block_time_ms, on_demand, Timeouts.paced(block_time_ms, on_demand))
     jitter_seed = int.from_bytes(runtime.entropy(8), "big")
     proposer = proposer or ProposerSettings()
     key = Secp256k1Key(private_key) if private_key is not None else None

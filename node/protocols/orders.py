@@ -67,6 +67,6 @@ class OrderExchange:
             ordered = decode_order(payload)
         except MalformedDecision as error:
             return REJECT(str(error))
-        if self._ledger.has_executed(ordered.id):  # a node that was cut off repeats it until it has caught up
+        if self._ledger.is_obsolete(ordered.id):  # a node that was cut off repeats it until it has caught up
             return IGNORE("decided already")
         return ACCEPT if self._queue.add(ordered) else IGNORE("known, or decided already")

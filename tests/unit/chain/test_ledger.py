@@ -221,6 +221,13 @@ async def test_a_proposer_whose_time_is_up_makes_fewer_blocks_and_says_how_many(
     assert nodes[1].chain.head.number == 1
 
 
+async def test_a_block_that_a_user_orders_gets_more_than_the_proposers_time() -> None:
+    node = Node()
+    node.ledger.queue.add(Ordered(b"\x01" * 16, Mine()))
+    await decide([node], transfer(0, 0), transfer(1, 0), deadline_ms=0)
+    assert len(node.chain.block_by_number(1).transactions) == 2
+
+
 async def test_an_order_for_a_block_brings_what_replaced_a_waiting_transaction() -> None:
     nodes, old, new = [Node(), Node()], transfer(0, 0), transfer(0, 0, value=7)
     answer = nodes[0].ledger.queue.answer_to(Ordered(b"\x01" * 16, Mine(1, 0, (new,))))

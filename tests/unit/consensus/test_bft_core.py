@@ -3,6 +3,7 @@
 import orjson
 import pytest
 
+from evmesh.node.chain.ledger import USER_BLOCK_MS
 from evmesh.node.consensus.bft.core import ROUNDS_AHEAD_MAX
 from evmesh.node.consensus.bft.early import EARLY_PER_PEER_MAX, EARLY_PROPOSALS_PER_PEER_MAX
 from evmesh.node.consensus.bft.exchange import RELAYED_MAX, STUCK_AFTER
@@ -423,3 +424,7 @@ def test_inspect_is_json():
     assert (state["height"], state["round"], state["step"], state["lockedRound"]) == (1, 0, "precommit", 0)
     assert len(state["prevotes"]) == 3
     assert len(state["validators"]) == 4
+
+
+def test_four_voters_on_one_core_have_time_for_a_block_that_a_user_orders() -> None:
+    assert Timeouts.paced(1000, on_demand=True).execute_ms > 4 * USER_BLOCK_MS
