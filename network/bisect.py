@@ -18,17 +18,10 @@ from itertools import zip_longest
 from typing import Any, Final
 
 from evmesh.network.bisect_client import CHANGES, NO_OPERATIONS, compare_with_client, is_evmesh
-from evmesh.network.bisect_decisions import (
-    OTHER_NETWORK,
-    find_in_decisions,
-    first_different,
-    on_state,
-    status_with_decisions,
-)
+from evmesh.network.bisect_decisions import OTHER_NETWORK, find_in_decisions, first_different, status_with_decisions
 from evmesh.network.bisect_steps import find_step
-from evmesh.network.client import RpcError
 from evmesh.network.failures import Failure
-from evmesh.network.findings import Ask, Change, Finding, Json, Kind, differences, state_changes
+from evmesh.network.findings import Ask, Change, Finding, Json, Kind, differences, optional, state_changes
 from evmesh.node.types.blocks import HEADER_FIELDS, decode_block
 
 _RESULTS: Final = ("error", "status", "gasUsed", "logs", "stateRoot")
@@ -66,17 +59,14 @@ def _in_chains(asks: Sequence[Ask]) -> Finding:
 
 def _in_proposals(asks: Sequence[Ask], same: Finding) -> Finding:
     """Compare the blocks that either node has refused after their common head. Without a quorum no chain has them."""
-    unseen = []
+    unseen: list[str] = []
     for refused_by, ask in enumerate(asks):
         for bad in ask("debug_getBadBlocks"):
             if bad["block"]["parentHash"] != same.hashes[0]:
                 continue
-            both = asks if same.decision is None else [on_state(each, bad["stateBefore"]) for each in asks]
-            try:
-                found = compare_block(both, bad["rlp"], bad["operations"])
-            except RpcError as error:  # a lying node can propose what no node can replay
-                unseen.append(f"the refused proposal {bad['hash']}: {error.message}")
-                continue
+            found = None
+            with optional(f"the refused proposal {bad['hash']}", unseen):  # a lying node can propose anything
+                found = compare_block(asks, bad["rlp"], bad["operations"])
             if found is not None:
                 return replace(
                     found,
@@ -223,16 +213,12 @@ def _in_transaction(
     def trace(options: Json) -> list[Any]:
         return [ask("evmesh_traceInBlock", raw, hex(index), options, operations) for ask in asks]
 
-    # a node may refuse a trace that takes too long, and the user still needs the block and the transaction
-    step, unseen = None, []
-    try:
+    step = None
+    unseen: list[str] = []
+    with optional("the instruction", unseen):
         step = find_step(trace, results.get("logs"))
-    except RpcError as error:
-        unseen.append(f"the instruction: {error.message}")
-    try:
+    with optional("the changed state", unseen):
         changes = changes or state_changes(*(each["post"] for each in trace(CHANGES)))
-    except RpcError as error:
-        unseen.append(f"the changed state: {error.message}")
     only_the_root = set(results) == {"stateRoot"} and not changes and step is None and not unseen
     kind = Kind.HASHING if only_the_root else Kind.EXECUTION
     return replace(found, kind=kind, step=step, changes=changes, unseen=tuple(unseen))

@@ -19,7 +19,7 @@ from typing import Any, Final
 
 from evmesh.network.client import RpcError
 from evmesh.network.failures import Failure
-from evmesh.network.findings import Ask, Change, Finding, Json, Kind, Step, differences, state_changes
+from evmesh.network.findings import Ask, Change, Finding, Json, Kind, Step, differences, optional, state_changes
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.frozen import frozen
@@ -113,14 +113,18 @@ class _Pair:
             why = "the accounts: it refuses even a block without transactions"
             return Finding(Kind.EXECUTION, refusal=problem, unseen=(why,))
         index = invalid - 1
-        steps = _answer(self.theirs, "debug_traceBlock", self.raw, _STEPS)
-        if steps is _MISSING:
-            why = f"the instruction, and which of its changes differ: {self._changed_here(index)}"
-            return replace(self._finding(index), refusal=problem, unseen=(why,))
-        asks = self.ours, self.theirs
-        changes = [ask("debug_traceBlock", self.raw, CHANGES)[index]["result"]["post"] for ask in asks]
-        step = self._step(index, steps[index]["result"])
-        return replace(self._finding(index), refusal=problem, step=step, changes=state_changes(*changes))
+        found = replace(self._finding(index), refusal=problem)
+        unseen: list[str] = []
+        with optional("the instruction", unseen):
+            steps = _answer(self.theirs, "debug_traceBlock", self.raw, _STEPS)
+            if steps is _MISSING:
+                why = f"the instruction, and which of its changes differ: {self._changed_here(index)}"
+                return replace(found, unseen=(why,))
+            found = replace(found, step=self._step(index, steps[index]["result"]))
+        with optional("the changed state", unseen):
+            traces = [ask("debug_traceBlock", self.raw, CHANGES)[index] for ask in (self.ours, self.theirs)]
+            found = replace(found, changes=state_changes(*(trace["result"]["post"] for trace in traces)))
+        return replace(found, unseen=tuple(unseen))
 
     def _changed_here(self, index: int) -> str:
         """The accounts and slots that the transaction changes on the node of evmesh."""
@@ -160,16 +164,23 @@ class _Pair:
             if results:
                 index = number
                 break
-        changes, writer = self._changes_after()
-        if index is None:
-            index = writer
+        unseen: list[str] = []
+        changes: tuple[Change, ...] = ()
+        if index is None:  # only the state can show a difference
+            changes, index = self._changes_after()
+        else:
+            with optional("the changed state", unseen):
+                changes, _ = self._changes_after()
         if index is None:
             return None
         found = replace(self._finding(index), results=results, changes=changes)
-        trace = _answer(self.theirs, "debug_traceTransaction", found.transaction_hash, _STEPS)
-        if trace is _MISSING:
-            return replace(found, unseen=("the instruction: the client has no debug_traceTransaction here",))
-        return replace(found, step=self._step(index, trace))
+        with optional("the instruction", unseen):
+            trace = _answer(self.theirs, "debug_traceTransaction", found.transaction_hash, _STEPS)
+            if trace is _MISSING:
+                unseen.append("the instruction: the client has no debug_traceTransaction here")
+            else:
+                found = replace(found, step=self._step(index, trace))
+        return replace(found, unseen=tuple(unseen))
 
     def _changes_after(self) -> tuple[tuple[Change, ...], int | None]:
         """The accounts and slots that differ after the block, and the first transaction that changes one of them."""

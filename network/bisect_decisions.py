@@ -121,7 +121,7 @@ def _in_blocks(asks: Sequence[Ask], decision: Json, number: int, compare: Compar
     for block in _blocks(decision):
         raw = to_data(block.encode())
         try:
-            found = compare([on_state(ask, state) for ask in asks], raw, NO_OPERATIONS)
+            found = compare([_on(ask, state) for ask in asks], raw, NO_OPERATIONS)
         except Failure:
             if state == decision["stateBefore"]:
                 raise
@@ -132,7 +132,7 @@ def _in_blocks(asks: Sequence[Ask], decision: Json, number: int, compare: Compar
     return None
 
 
-def on_state(ask: Ask, state: str) -> Ask:
+def _on(ask: Ask, state: str) -> Ask:
     """The same node, which begins blocks with this state."""
 
     def asked(method: str, *parameters: Any) -> Any:

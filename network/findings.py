@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import field
 from enum import Enum
 from typing import Any
 
+from evmesh.network.client import RpcError
 from evmesh.node.primitives.frozen import frozen
 
 Ask = Callable[..., Any]
@@ -72,6 +74,15 @@ class Finding:
     """The number of the decision, on a development network. For a proposal: the last one before it."""
     is_proposal: bool = False
     """Whether the block is in neither chain."""
+
+
+@contextmanager
+def optional(what: str, unseen: list[str]) -> Iterator[None]:
+    """If a node refuses a request for ``what``, add its reason to ``unseen``. The user still needs the rest."""
+    try:
+        yield
+    except RpcError as error:
+        unseen.append(f"{what}: {error.message}")
 
 
 def differences(first: Json, second: Json, names: Sequence[str]) -> dict[str, tuple[Any, Any]]:

@@ -24,6 +24,8 @@ from evmesh.network.findings import Finding, Kind
 from evmesh.network.user_files import number_of
 
 VALUE_CHARACTERS: Final = 24
+CHANGES_SHOWN: Final = 14
+"""With more, the instruction would not stay on a screen of 24 lines."""
 
 
 @click.command(
@@ -129,7 +131,10 @@ def detail_lines(found: Finding, names: tuple[str, str]) -> list[str]:
         step = found.step
         lines.append(f"instruction  {step.opcode} at pc {step.pc}, step {step.index}, depth {step.depth}")
         lines += [_pair("then", name, pair, names) for name, pair in step.differs.items()]
-    lines += [_pair("left", f"{change.account} {change.what}", change.values, names) for change in found.changes]
+    shown, more = found.changes[:CHANGES_SHOWN], found.changes[CHANGES_SHOWN:]
+    lines += [_pair("left", f"{change.account} {change.what}", change.values, names) for change in shown]
+    if more:
+        lines.append(f"left         and {len(more)} more; --json lists all")
     if found.refusal:
         lines.append(f"refusal      {found.refusal}")
     return [*lines, *_unseen_lines(found), f"→ {found.kind.value}"]

@@ -70,9 +70,11 @@ def _refused_proposals(reports: Reports) -> Iterator[Cause]:
     for report in reports.answering:
         refused = report.consensus.get("refusedProposals")
         if refused and report.name not in reports.dissenters:
-            proposers = listed(sorted({reports.name_of(one["proposer"]) for one in refused}))
-            why = f"refused what {proposers} proposed for #{report.consensus['height']} ({refused[-1]['why']})"
-            yield Cause((report.name,), why, remedy=f"evmesh logs {report.name}")
+            proposers = sorted({reports.name_of(one["proposer"]) for one in refused})
+            why = f"refused what {listed(proposers)} proposed for #{report.consensus['height']} ({refused[-1]['why']})"
+            others = [other.name for other in reports.answering if other.name in proposers and other is not report]
+            remedy = f"evmesh bisect {report.name} {others[0]}" if others else f"evmesh logs {report.name}"
+            yield Cause((report.name,), why, remedy=remedy)
 
 
 def _cause(reports: Reports, name: str, viewers: Sequence[str]) -> Cause:

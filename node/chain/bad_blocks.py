@@ -20,8 +20,6 @@ class BadBlock:
     hash: Hash32
     encoded: bytes
     operations: bytes
-    state_before: Hash32
-    """The root of the state on which the block was executed."""
     reason: str
 
     @property

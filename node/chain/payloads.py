@@ -152,8 +152,8 @@ class Payloads:
                 gas = sum(tx.gas_limit for tx in block.transactions) if self._views.with_grounds else 0
                 candidate = await self.run_with_facts(gas, self._execute, block, parent, operations)
         except (InvalidBlock, InvalidTransaction) as refusal:
-            reason, state = str(refusal.reason), self._views.ground(parent).root
-            self.bad_blocks.add(BadBlock(block.hash, block.encode(), encode_operations(operations), state, reason))
+            reason = str(refusal.reason)
+            self.bad_blocks.add(BadBlock(block.hash, block.encode(), encode_operations(operations), reason))
             return PayloadStatus(valid=False, reason=reason, facts=dict(refusal.facts))
         self._candidates.add(candidate)
         self._publish_executed(block, began_ms, built=False)

@@ -375,7 +375,7 @@ def get_raw_block_access_list(api: Api, block: BlockId) -> str:
 async def get_bad_blocks(api: Api) -> list[Json]:
     """Up to ten blocks that failed execution since the node's start, the newest first, with transaction hashes.
 
-    ``operations`` and ``stateBefore`` are the further arguments of evmesh_replayBlock.
+    ``operations`` is the second argument of evmesh_replayBlock.
     """
     return await api.trace_lane.run(lambda: list(map(_bad_block, api.backend.chain.bad_blocks.latest)))
 
@@ -387,5 +387,4 @@ def _bad_block(bad: BadBlock) -> Json:
         "rlp": to_data(bad.encoded),
         "reason": bad.reason,
         "operations": to_data(bad.operations),
-        "stateBefore": to_data(bad.state_before),
     }

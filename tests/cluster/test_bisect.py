@@ -1,9 +1,11 @@
 """A node with a mistake in its EVM stops before the block that shows it, and bisect names the instruction."""
 
 import re
+from contextlib import ExitStack
 
 import pytest
 
+from evmesh.network.cli.any_node import any_node
 from evmesh.network.cluster.readiness import wait_until
 from evmesh.node.rpc.backend import RpcLimits
 
@@ -64,6 +66,7 @@ def test_why_says_who_refuses_whose_proposals_when_a_bug_stops_a_bft_network(she
         (cluster.run_dir / "n1" / "evm-bug").unlink()
         said = r"Cause: n0: refused what n1 proposed for #\d+ \(INVALID_GAS_USED\)\nCause: n1: refused what n0 proposed"
         wait_until(lambda: re.search(said, cluster.run("why")[1]), 30, "both nodes to refuse a proposal")
+        assert "evmesh bisect n0 n1" in cluster.run("why")[1]
     finally:
         cluster.close()
         shell.run("down", cluster.name, "--remove", "--timeout", "3")
@@ -88,23 +91,19 @@ def test_a_proposal_without_a_quorum_is_compared(shell, tmp_path, options):
         shell.run("down", cluster.name, "--remove", "--timeout", "3")
 
 
-def test_a_block_that_is_too_large_for_an_http_request_is_compared(shell):
-    cluster = shell.up("--name", "large", "--dev", "--gas-limit", "200000000")
+def test_a_block_that_is_too_large_for_an_http_request_reaches_a_node(shell):
+    cluster = shell.up("--dev", "--nodes", "1", "--no-mining", "--gas-limit", "200000000", block_time=None)
     try:
-        cluster.json("restart", "n3", "--mutate", "sstore-gas-off-by-one")
         call = cluster.clients[0].call
-        call("evm_setIntervalMining", 0)
-        call("evm_setAutomine", False)
-        sender = {"from": call("eth_accounts")[0], "gas": hex(2_000_000)}
-        for _ in range(23):
-            call("eth_sendTransaction", {**sender, "to": sender["from"], "data": bytes(120_000)})
-        storing = call("eth_sendTransaction", {**sender, "data": "0x600160005500"})
+        sender = call("eth_accounts")[0]
+        large = {"from": sender, "to": sender, "gas": hex(2_000_000), "data": bytes(120_000)}
+        sent = [call("eth_sendTransaction", large) for _ in range(23)]
         call("evm_mine")
-        assert len(call("debug_getRawBlock", "latest")) > RpcLimits().request_bytes_max
-        code, out, err = cluster.run("bisect", "n0", cluster.clients[3].url)
-        assert code == 3, out + err
-        assert f"transaction  23 {storing}" in out
-        assert "instruction  SSTORE" in out
+        raw = call("debug_getRawBlock", "latest")
+        assert len(raw) > RpcLimits().request_bytes_max
+        with ExitStack() as stack:
+            replayed = any_node(cluster.clients[0].url, None, stack).ask("evmesh_replayBlock", raw)
+        assert [tx["hash"] for tx in replayed["transactions"]] == sent
     finally:
         cluster.close()
         shell.run("down", cluster.name, "--remove", "--timeout", "3")

@@ -6,7 +6,7 @@ from evmesh.node.chain.bad_blocks import BYTES_MAX, BadBlock, BadBlocks
 def kept_after(*blocks):
     bad = BadBlocks()
     for number, size in blocks:
-        bad.add(BadBlock(bytes([number]), bytes(size - 1), b"\xc0", bytes(32), "INVALID_STATE_ROOT"))
+        bad.add(BadBlock(bytes([number]), bytes(size - 1), b"\xc0", "INVALID_STATE_ROOT"))
     return [block.hash[0] for block in bad.latest]
 
 

@@ -2,6 +2,7 @@
 
 import asyncio
 from dataclasses import replace
+from functools import partial
 
 import orjson
 import pytest
@@ -11,8 +12,11 @@ from evmesh.network.client import RpcError
 from evmesh.network.failures import Failure
 from evmesh.network.faults.evm_bugs import with_bug
 from evmesh.network.findings import Kind
+from evmesh.node.evm.tracers.transaction_tracer import Budget
 from evmesh.node.primitives.json_rpc import METHOD_NOT_FOUND
+from evmesh.node.rpc import debug
 from evmesh.node.rpc.engine_port import EnginePort
+from tests.unit.network import test_bisect
 from tests.unit.network.test_bisect import PROGRAM, _chain_with_the_program, _follower, genesis, loop, run
 
 __all__ = ["loop"]
@@ -75,6 +79,17 @@ def test_a_client_that_has_the_block_shows_receipts_and_state(bug, opcode, loop)
     assert (found.number, found.transaction, found.refused_by, found.step.opcode) == (AT, 1, 0, opcode)
     assert found.changes
     assert ("gasUsed" in found.results) is (opcode == "SSTORE")
+
+
+@pytest.mark.parametrize("wrong_client", [False, True])
+@pytest.mark.parametrize(("limits", "with_changes"), [({"bytes_max": 30_000}, True), ({"steps_max": 3}, False)])
+def test_traces_above_the_limits_still_leave_the_transaction(wrong_client, limits, with_changes, loop, monkeypatch):
+    monkeypatch.setattr(test_bisect, "CODE", b"\x5b" * 700 + test_bisect.CODE)  # JUMPDEST
+    ours, client, _ = parted(loop, "sstore-gas-off-by-one", wrong_client)
+    monkeypatch.setattr(debug, "Budget", partial(Budget, **limits))
+    found = find_difference(ours.ask, client.ask)
+    assert (found.number, found.transaction, found.step, bool(found.changes)) == (AT, 1, None, with_changes)
+    assert any(what.startswith("the instruction: trace stopped") for what in found.unseen)
 
 
 def test_a_client_that_only_lags_and_two_clients_of_others(loop):

@@ -100,3 +100,11 @@ def test_a_node_that_stops_answering_is_an_error(two_nodes):
 
     with pytest.raises(NodeUnreachable):
         find_difference(first, dying)
+
+
+def test_many_changed_slots_do_not_push_the_instruction_off_the_screen(two_nodes):
+    found = find_difference(*two_nodes("slt-unsigned", b"".join(stored(slot, WRONG_WORD) for slot in range(50))))
+    lines = result_lines(found, ("n0", "n1"))
+    assert len(lines) <= 24
+    shown = sum(line.startswith("left         0x") for line in lines)
+    assert lines[-2] == f"left         and {len(found.changes) - shown} more; --json lists all"

@@ -31,6 +31,22 @@ def test_the_chosen_steps_and_the_end_have_a_checksum(options, count):
     assert len(set(traced(TEN_STEPS, **options))) == count
 
 
+@pytest.mark.parametrize(
+    "with_value",
+    [
+        lambda value: operation(Opcode.POP, value),
+        lambda value: (
+            (operation(Opcode.CODECOPY, 0, 200, 1) + operation(Opcode.RETURN, 0, 1)).ljust(200) + bytes([value])
+        ),
+    ],
+    ids=["top of the stack", "returned memory"],
+)
+def test_a_value_counts_although_it_is_gone_at_the_next_checksum(with_value):
+    first, second = (traced(with_value(value), every=1000) for value in (1, 2))
+    assert first[0] == second[0]
+    assert first[1] != second[1]
+
+
 def test_a_struct_log_can_have_only_some_steps():
     whole = traced(TEN_STEPS, "")
     assert traced(TEN_STEPS, "", firstStep=3, lastStep=5) == {**whole, "structLogs": whole["structLogs"][3:6]}
