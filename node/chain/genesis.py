@@ -293,6 +293,9 @@ def genesis_from_json(document: object) -> Genesis:
         parent_hash=Hash32(_bytes(root.get("parentHash", "0x" + "00" * 32), "parentHash", 32)),
         number=_number(root.get("number", 0), "number", U64_MAX),
     )
+    blob_gas = (genesis.excess_blob_gas or 0) + (genesis.blob_gas_used or 0)
+    if blob_gas > U64_MAX and genesis.block().header.excess_blob_gas is not None:
+        raise GenesisError(f"excessBlobGas plus blobGasUsed: {blob_gas}, but the next header holds at most {U64_MAX}")
     facts = genesis.consensus.facts
     if facts.votes_in_header and genesis.block().header.parent_beacon_block_root is None:
         raise GenesisError(

@@ -127,3 +127,8 @@ def test_balances_beyond_64_bits_are_exact() -> None:
     document["alloc"] = {"0x" + "11" * 20: {"balance": 10**27 + 1}}
     genesis = parse_genesis(json.dumps(document))
     assert [account.balance for account in genesis.alloc.values()] == [10**27 + 1]
+
+
+def test_blob_gas_that_would_not_fit_into_the_next_header_is_refused() -> None:
+    with pytest.raises(GenesisError, match="excessBlobGas plus blobGasUsed"):
+        genesis_from_json(genesis_json(excessBlobGas=hex(2**64 - 1), blobGasUsed=hex(2**32)))
