@@ -21,7 +21,7 @@ from evmesh.network.bisect_client import CHANGES, NO_OPERATIONS, compare_with_cl
 from evmesh.network.bisect_decisions import OTHER_NETWORK, find_in_decisions, first_different, status_with_decisions
 from evmesh.network.bisect_steps import find_step
 from evmesh.network.failures import Failure
-from evmesh.network.findings import Ask, Change, Finding, Json, Kind, differences, optional, state_changes
+from evmesh.network.findings import Ask, Change, Finding, Json, Kind, differences, skip_if_refused, state_changes
 from evmesh.node.types.blocks import HEADER_FIELDS, decode_block
 
 _RESULTS: Final = ("error", "status", "gasUsed", "logs", "stateRoot")
@@ -65,7 +65,7 @@ def _in_proposals(asks: Sequence[Ask], same: Finding) -> Finding:
             if bad["block"]["parentHash"] != same.hashes[0]:
                 continue
             found = None
-            with optional(f"the refused proposal {bad['hash']}", unseen):  # a lying node can propose anything
+            with skip_if_refused(f"the refused proposal {bad['hash']}", unseen):  # a lying node can propose anything
                 found = compare_block(asks, bad["rlp"], bad["operations"])
             if found is not None:
                 return replace(
@@ -215,9 +215,9 @@ def _in_transaction(
 
     step = None
     unseen: list[str] = []
-    with optional("the instruction", unseen):
+    with skip_if_refused("the instruction", unseen):
         step = find_step(trace, results.get("logs"))
-    with optional("the changed state", unseen):
+    with skip_if_refused("the changed state", unseen):
         changes = changes or state_changes(*(each["post"] for each in trace(CHANGES)))
     only_the_root = set(results) == {"stateRoot"} and not changes and step is None and not unseen
     kind = Kind.HASHING if only_the_root else Kind.EXECUTION

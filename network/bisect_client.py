@@ -19,7 +19,7 @@ from typing import Any, Final
 
 from evmesh.network.client import RpcError
 from evmesh.network.failures import Failure
-from evmesh.network.findings import Ask, Change, Finding, Json, Kind, Step, differences, optional, state_changes
+from evmesh.network.findings import Ask, Change, Finding, Json, Kind, Step, differences, skip_if_refused, state_changes
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.frozen import frozen
@@ -115,13 +115,13 @@ class _Pair:
         index = invalid - 1
         found = replace(self._finding(index), refusal=problem)
         unseen: list[str] = []
-        with optional("the instruction", unseen):
+        with skip_if_refused("the instruction", unseen):
             steps = _answer(self.theirs, "debug_traceBlock", self.raw, _STEPS)
             if steps is _MISSING:
                 why = f"the instruction, and which of its changes differ: {self._changed_here(index)}"
                 return replace(found, unseen=(why,))
             found = replace(found, step=self._step(index, steps[index]["result"]))
-        with optional("the changed state", unseen):
+        with skip_if_refused("the changed state", unseen):
             traces = [ask("debug_traceBlock", self.raw, CHANGES)[index] for ask in (self.ours, self.theirs)]
             found = replace(found, changes=state_changes(*(trace["result"]["post"] for trace in traces)))
         return replace(found, unseen=tuple(unseen))
@@ -169,12 +169,12 @@ class _Pair:
         if index is None:  # only the state can show a difference
             changes, index = self._changes_after()
         else:
-            with optional("the changed state", unseen):
+            with skip_if_refused("the changed state", unseen):
                 changes, _ = self._changes_after()
         if index is None:
             return None
         found = replace(self._finding(index), results=results, changes=changes)
-        with optional("the instruction", unseen):
+        with skip_if_refused("the instruction", unseen):
             trace = _answer(self.theirs, "debug_traceTransaction", found.transaction_hash, _STEPS)
             if trace is _MISSING:
                 unseen.append("the instruction: the client has no debug_traceTransaction here")

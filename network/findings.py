@@ -77,7 +77,7 @@ class Finding:
 
 
 @contextmanager
-def optional(what: str, unseen: list[str]) -> Iterator[None]:
+def skip_if_refused(what: str, unseen: list[str]) -> Iterator[None]:
     """If a node refuses a request for ``what``, add its reason to ``unseen``. The user still needs the rest."""
     try:
         yield

@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from typing import Final
 
 from evmesh.network import interrupts
 from evmesh.network.client import RESPONSE_BYTES_MAX, NodeClient
-
-HTTP_BYTES_MAX: Final = 5 * 1024 * 1024
-"""The longest body that geth and evmesh accept."""
+from evmesh.node.primitives.json_rpc import HTTP_BYTES_MAX
 
 
 class LongRequestClient(NodeClient):

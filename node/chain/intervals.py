@@ -26,7 +26,7 @@ def _id_after(decision: int) -> bytes:
 
 
 class Intervals:
-    """``began_ms``: when the chain's head changed, or should have changed, on the monotonic clock."""
+    """Adds and drops these orders. ``began_ms``: when the current interval began, on the monotonic clock."""
 
     def __init__(self, queue: OrderQueue, clock: Clock) -> None:
         self._queue = queue

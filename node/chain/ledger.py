@@ -70,7 +70,7 @@ HEADERS_KEPT: Final = 1024
 GAS_OF_OPERATION: Final = 20_000
 """As for SSTORE: a change to the state by a user takes about as long."""
 USER_BLOCK_MS: Final = 1_000
-"""The time for the transactions of a block that a user orders. Rounds of bft fail until their timeout is as long."""
+"""How long a proposer executes transactions for a user's block. Under bft, more time means more failed rounds."""
 USER_BLOCK_ALONE_MS: Final = 20_000
 """The same if no other node waits for the block."""
 
@@ -202,7 +202,7 @@ class Ledger:
         return self._intervals.began_ms + settings.interval_ms
 
     def is_obsolete(self, order_id: bytes) -> bool:
-        """Whether the order's interval has ended, or any decision has executed it. The queue knows only recent ones."""
+        """Whether any decision, however old, has executed the order, or the order is for an interval that has ended."""
         return self._intervals.is_obsolete(order_id) or self._database.get(schema.order(order_id)) is not None
 
     def is_at_snapshot(self, number: int) -> bool:

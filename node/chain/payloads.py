@@ -209,7 +209,7 @@ class Payloads:
     ) -> BuiltBlock:
         """Build a block on ``parent_hash``. Adds no more of the ``candidates`` after ``deadline_ms`` (monotonic).
 
-        ``fetch_until_ms``: wait so long for facts of the pinned block, before candidates are left out.
+        ``fetch_until_ms``: wait until then for facts of the pinned block, then leave out candidates that lack them.
         """
         parent = self._views.header(parent_hash)
         if parent is None:

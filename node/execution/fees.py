@@ -49,8 +49,8 @@ def fake_exponential(factor: int, numerator: int, denominator: int) -> int:
 def blob_base_fee(excess: int, rules: BlobRules) -> int:
     """The price of blob gas in a block with this excess blob gas, in wei.
 
-    It stops at the largest word. No chain gets there, because nobody could pay for the blobs. But a genesis file or an
-    unchecked header can have any excess, and the series would then not end in years.
+    It is capped at 2^256 - 1. No chain gets there, because nobody could pay for the blobs. But a genesis file or an
+    unchecked header can have any excess, and the series for a huge one would take years.
     """
     fraction = rules.base_fee_update_fraction
     if excess > BLOB_FEE_EXPONENT_MAX * fraction:

@@ -1,4 +1,4 @@
-"""The error codes of JSON-RPC 2.0, for the servers and the clients of evmesh."""
+"""The error codes of JSON-RPC 2.0 and the size limit of a request, which servers and clients share."""
 
 from __future__ import annotations
 
@@ -9,3 +9,6 @@ INVALID_REQUEST: Final = -32600
 METHOD_NOT_FOUND: Final = -32601
 INVALID_PARAMS: Final = -32602
 INTERNAL_ERROR: Final = -32603
+
+HTTP_BYTES_MAX: Final = 5 * 1024 * 1024
+"""The longest body of a request, as in geth."""

@@ -11,6 +11,7 @@ from evmesh.node.consensus.summary import ConsensusFacts
 from evmesh.node.evm.machine import VirtualMachine
 from evmesh.node.p2p.peer import PeerInfo
 from evmesh.node.primitives.frozen import frozen
+from evmesh.node.primitives.json_rpc import HTTP_BYTES_MAX
 from evmesh.node.primitives.scalars import Address
 from evmesh.node.runtime.runtime import Runtime
 from evmesh.node.telemetry.logs import Log
@@ -22,7 +23,7 @@ from evmesh.node.types.blocks import Header
 class RpcLimits:
     """Limits on the size and cost of requests."""
 
-    request_bytes_max: int = 5 * 1024 * 1024
+    request_bytes_max: int = HTTP_BYTES_MAX
     """Of an HTTP body, as in geth. The largest useful request is a transaction with six blobs (1.6 MB of hex)."""
     message_bytes_max: int = 32 * 1024 * 1024
     """Of a WebSocket message, as in geth."""

@@ -34,7 +34,7 @@ class Timeouts:
     def paced(block_time_ms: int, on_demand: bool = False) -> Timeouts:
         """Timeouts for a block time: a round without a proposer and the next block fit into two block times."""
         vote_ms = max(100, min(250, block_time_ms // 4))
-        # a block that a user orders can take a second to build, and longer if the voters share few cores
+        # a block that a user orders can take a second to build, and voters that share few cores need longer
         execute_ms = 5000 if on_demand else 1000
         return Timeouts(max(200, min(1000, block_time_ms * 45 // 100)), vote_ms, vote_ms, 250, execute_ms)
 

@@ -1,8 +1,8 @@
 """checksumTracer: checksums of a transaction's steps, to compare executions whose struct logs are too large.
 
-It makes a checksum before every so many steps, and one at the end. Each covers the whole frame at that moment, and of
-the steps so far their position, gas, top of the stack and logs. Reading the whole frame at each step would take too
-long. A wrong value still shows in the next checksum, unless it is overwritten before an instruction uses it.
+It makes a checksum at regular distances, and one at the end. A checksum covers the whole frame at that step. For the
+steps in between, that would take too long, so it covers their pc, gas, top of the stack and logs. A wrong value still
+shows in the next checksum, unless it is overwritten before an instruction uses it.
 """
 
 from __future__ import annotations

@@ -7,8 +7,8 @@ import pytest
 from aiohttp import test_utils, web
 
 from evmesh.network.client import NodeUnreachable
-from evmesh.network.long_requests import HTTP_BYTES_MAX, LongRequestClient
-from evmesh.node.rpc.backend import RpcLimits
+from evmesh.network.long_requests import LongRequestClient
+from evmesh.node.primitives.json_rpc import HTTP_BYTES_MAX
 
 
 async def call_with(route):
@@ -17,10 +17,6 @@ async def call_with(route):
     async with test_utils.TestServer(app) as server:
         with closing(LongRequestClient(str(server.make_url("/")))) as client:
             return await asyncio.to_thread(client.call, "length", "x" * HTTP_BYTES_MAX)
-
-
-def test_the_limit_is_that_of_a_node():
-    assert RpcLimits().request_bytes_max == HTTP_BYTES_MAX
 
 
 async def test_a_server_without_websocket_gets_the_request_over_http():
