@@ -1,6 +1,6 @@
 """Read requests that development nodes answer in a second of processor time.
 
-Each gets the same token, 10,000 blocks of which 200 have a transfer, and a block of 300 transfers.
+Each gets the same three chains, one on top of the other: a quiet one, a long one and one with busy blocks.
 ``scripts/bench --only reads`` asks anvil and evmesh in turn.
 """
 
@@ -10,20 +10,29 @@ import http.client
 import json
 import os
 import statistics
-from collections.abc import Callable
+import time
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import urlsplit
 
 from evmesh.network import abi
 from evmesh.network.load.contracts import bundled
+from evmesh.node.crypto.hashes import keccak256
 
 BLOCKS: Final = 10_000
 SPREAD: Final = 200
 TOGETHER: Final = 300
+BUSY_BLOCKS: Final = 200
+RECEIVERS: Final = 100
 ROUNDS: Final = 5
-REQUESTS: Final = {"eth_call": 1_500, "eth_getLogs": 40, "eth_getBlockByNumber": 100}
+ROUND_SECONDS: Final = 0.5
 GAS: Final = hex(3_000_000)
+READER: Final = "0x" + "ab" * 20
+READER_CODE: Final = "0x" + "".join(f"60{slot:02x}5450" for slot in range(200))
+"""Reads 200 slots with 420,000 gas, as a multicall for 200 balances does."""
+
+Questions = dict[str, bytes]
 
 
 class Server:
@@ -32,7 +41,7 @@ class Server:
     def __init__(self, url: str, pid: int) -> None:
         self._connection = http.client.HTTPConnection(urlsplit(url).netloc, timeout=300)
         self._pid = pid
-        self.questions: dict[str, bytes] = {}
+        self.sender = self.ask("eth_accounts")[0]
 
     def ask(self, method: str, *parameters: Any) -> Any:
         """The result. Raises RuntimeError for an error."""
@@ -56,31 +65,48 @@ class Server:
         fields = Path(f"/proc/{self._pid}/stat").read_text().rsplit(")", 1)[1].split()
         return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
-    def prepare(self) -> None:
-        """Make the chain and the questions."""
-        sender, receiver = self.ask("eth_accounts")[:2]
+    def rate(self, question: bytes) -> float:
+        """Requests a CPU second."""
+        count, before, until = 0, self.cpu_seconds(), time.monotonic() + ROUND_SECONDS
+        while time.monotonic() < until:
+            self.post(question)
+            count += 1
+        return count / max(self.cpu_seconds() - before, 0.01)
+
+    def new_token(self) -> tuple[str, str]:
+        """Deploy a token. Returns its address and the number of its block."""
         code = bundled("DemoToken").bytecode + abi.encode(["uint256"], [10**24])
-        sent = self.ask("eth_sendTransaction", {"from": sender, "data": "0x" + code.hex(), "gas": GAS})
-        token = self._receipt(sent)["contractAddress"]
-        data = abi.selector("transfer(address,uint256)") + abi.encode(["address", "uint256"], [receiver, 1])
-        transfer = {"from": sender, "to": token, "data": "0x" + data.hex(), "gas": hex(100_000)}
-        for _ in range(SPREAD):
-            self._receipt(self.ask("eth_sendTransaction", transfer))
-            self.ask("anvil_mine", hex(BLOCKS // SPREAD - 1))
-        self.ask("evm_setAutomine", False)
-        for _ in range(TOGETHER):
-            sent = self.ask("eth_sendTransaction", transfer)
-        self.ask("evm_mine")
-        full = self._receipt(sent)["blockNumber"]
-        assert len(self.ask("eth_getBlockByNumber", full, True)["transactions"]) == TOGETHER
-        balance = abi.selector("balanceOf(address)") + abi.encode(["address"], [receiver])
-        logs = {"address": token, "fromBlock": hex(int(full, 16) - BLOCKS), "toBlock": full}
-        assert len(self.ask("eth_getLogs", logs)) >= SPREAD + TOGETHER - 1
-        self.questions = {
-            "eth_call": _request("eth_call", [{"to": token, "data": "0x" + balance.hex()}, "latest"]),
-            "eth_getLogs": _request("eth_getLogs", [logs]),
-            "eth_getBlockByNumber": _request("eth_getBlockByNumber", [full, True]),
-        }
+        sent = self.ask("eth_sendTransaction", {"from": self.sender, "data": "0x" + code.hex(), "gas": GAS})
+        receipt = self._receipt(sent)
+        return receipt["contractAddress"], receipt["blockNumber"]
+
+    def transfer(self, token: str, receiver: int) -> dict[str, str]:
+        """A transfer, as the parameter of a call."""
+        data = abi.selector("transfer(address,uint256)") + _word(receiver) + abi.encode(["uint256"], [1])
+        return {"from": self.sender, "to": token, "data": "0x" + data.hex(), "gas": hex(100_000)}
+
+    def mine(self, token: str, receivers: Sequence[int]) -> str:
+        """Make a block with a transfer to each receiver. Returns its number."""
+        if len(receivers) > 1:
+            self.ask("evm_setAutomine", False)
+        sent = [self.ask("eth_sendTransaction", self.transfer(token, receiver)) for receiver in receivers]
+        if len(receivers) > 1:
+            self.ask("evm_mine")
+            self.ask("evm_setAutomine", True)
+        number: str = self._receipt(sent[-1])["blockNumber"]
+        return number
+
+    def search(self, token: str, first: str, count: int, receiver: int | None = None) -> bytes:
+        """A request for a token's logs, or for its transfers to one receiver. It must find ``count`` logs."""
+        topics = [] if receiver is None else [None, None, "0x" + _word(receiver).hex()]
+        criteria = {"address": token, "fromBlock": first, "toBlock": "latest", "topics": topics}
+        assert len(self.ask("eth_getLogs", criteria)) == count
+        return _request("eth_getLogs", [criteria])
+
+    def checked(self, method: str, *parameters: Any) -> bytes:
+        """A request that must succeed."""
+        self.ask(method, *parameters)
+        return _request(method, parameters)
 
     def _receipt(self, transaction_hash: str) -> Any:
         while (receipt := self.ask("eth_getTransactionReceipt", transaction_hash)) is None:
@@ -92,20 +118,63 @@ def _request(method: str, parameters: Any) -> bytes:
     return json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": list(parameters)}).encode()
 
 
+def _word(receiver: int) -> bytes:
+    """The address of the receiver with this number, in 32 bytes."""
+    return bytes(12) + keccak256(bytes([receiver]))[12:]
+
+
+def _quiet_chain(server: Server) -> Questions:
+    """10,000 blocks of which 200 have a transfer, and a block of 300 transfers."""
+    token, first = server.new_token()
+    for _ in range(SPREAD):
+        server.mine(token, [0])
+        server.ask("anvil_mine", hex(BLOCKS // SPREAD - 1))
+    full = server.mine(token, [0] * TOGETHER)
+    assert len(server.ask("eth_getBlockByNumber", full, True)["transactions"]) == TOGETHER
+    server.ask("anvil_setCode", READER, READER_CODE)
+    balance = {"to": token, "data": "0x" + (abi.selector("balanceOf(address)") + _word(0)).hex()}
+    priced = server.transfer(token, 0) | {"gasPrice": hex(10**10)}
+    return {
+        "eth_call": server.checked("eth_call", balance, "latest"),
+        "eth_call with a gas price": server.checked("eth_call", priced, "latest"),
+        "eth_call with overrides": server.checked("eth_call", balance, "latest", {READER: {"balance": "0x1"}}),
+        "eth_call of 200 slots": server.checked("eth_call", {"to": READER}, "latest"),
+        "eth_estimateGas": server.checked("eth_estimateGas", server.transfer(token, 0)),
+        "eth_estimateGas of 200 slots": server.checked("eth_estimateGas", {"to": READER}),
+        "eth_getLogs": server.search(token, first, 1 + SPREAD + TOGETHER),
+        "eth_getBlockByNumber": server.checked("eth_getBlockByNumber", full, True),
+    }
+
+
+def _long_chain(server: Server) -> Questions:
+    """10,000 blocks with a transfer each."""
+    token, first = server.new_token()
+    for number in range(BLOCKS):
+        server.mine(token, [number % RECEIVERS])
+    return {
+        "eth_getLogs, a log in each block": server.search(token, first, 1 + BLOCKS),
+        "eth_getLogs, a log in each block, one receiver": server.search(token, first, BLOCKS // RECEIVERS, 0),
+    }
+
+
+def _busy_chain(server: Server) -> Questions:
+    """200 blocks with 100 transfers each."""
+    token, first = server.new_token()
+    for _ in range(BUSY_BLOCKS):
+        server.mine(token, range(RECEIVERS))
+    return {
+        "eth_getLogs, busy blocks": server.search(token, first, 1 + BUSY_BLOCKS * RECEIVERS),
+        "eth_getLogs, busy blocks, one receiver": server.search(token, first, BUSY_BLOCKS, 0),
+    }
+
+
 def measure(servers: dict[str, Server], say: Callable[[str], None]) -> dict[str, dict[str, float]]:
     """For each question the requests a CPU second of each server; medians of several rounds in turn."""
-    for name, server in servers.items():
-        say(f"reads: a chain for {name}")
-        server.prepare()
-    rates: dict[str, dict[str, list[float]]] = {method: {name: [] for name in servers} for method in REQUESTS}
-    for _ in range(ROUNDS):
-        for method, count in REQUESTS.items():
-            for name, server in servers.items():
-                before = server.cpu_seconds()
-                for _ in range(count):
-                    server.post(server.questions[method])
-                rates[method][name].append(count / max(server.cpu_seconds() - before, 0.01))
-    return {
-        method: {name: round(statistics.median(found), 1) for name, found in by_server.items()}
-        for method, by_server in rates.items()
-    }
+    rates: dict[str, dict[str, float]] = {}
+    for make_chain in (_quiet_chain, _long_chain, _busy_chain):
+        say(f"reads: {make_chain.__doc__}")
+        questions = {name: make_chain(server) for name, server in servers.items()}
+        for title in next(iter(questions.values())):
+            rounds = [{name: servers[name].rate(questions[name][title]) for name in servers} for _ in range(ROUNDS)]
+            rates[title] = {name: round(statistics.median(found[name] for found in rounds), 1) for name in servers}
+    return rates
