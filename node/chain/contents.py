@@ -17,7 +17,7 @@ from evmesh.node.execution.block import block_size, item_size
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.scalars import Hash32
 from evmesh.node.types.blocks import Block, Header, split_body
-from evmesh.node.types.receipts import Receipt, decode_own_receipt, gas_and_log_count, split_receipts
+from evmesh.node.types.receipts import Receipt, decode_own_receipt, gas_and_log_count, split_own_receipts
 from evmesh.node.types.transactions import Transaction, encoding_in, from_block_item, restore_senders
 
 ALTERNATIVES_MAX: Final = 8
@@ -40,6 +40,22 @@ def weight(transactions: Sequence[Transaction], receipts: Sequence[Receipt] = ()
 def packed_weight(body: bytes, receipts: bytes, transaction_count: int = 0) -> int:
     """The size of an encoded block in a cache, in transfers. Without ``transaction_count`` it is a lower bound."""
     return max(transaction_count, (len(body) + len(receipts)) // TRANSFER_BYTES)
+
+
+def receipts_with(receipts: Sequence[bytes], groups: Iterable[Sequence[bytes]]) -> Sequence[int]:
+    """The indexes of the encoded receipts that have the bytes of an address or topic of each group, in any place."""
+    indexes: Sequence[int] = range(len(receipts))
+    for group in groups:
+        if 0 < len(group) <= ALTERNATIVES_MAX:
+            parts = map(_distinctive_part, group)
+            indexes = sorted({index for part in parts for index in indexes if receipts[index].find(part) >= 0})
+    return indexes
+
+
+def _distinctive_part(entry: bytes) -> bytes:
+    """A topic without its padding, unless too little is left. Searching receipts for zeros is slow."""
+    part = entry.strip(b"\0")
+    return part if len(part) >= 8 else entry
 
 
 class Contents:
@@ -104,7 +120,7 @@ class PackedContents(Contents):
         start, stop, _ = rlp.payload_span(body, 0, len(body))
         self.size = item_size(len(header.encode()) + stop - start)
         self._transactions = transactions
-        self._receipts = encoded_receipts = split_receipts(receipts)
+        self._receipts = encoded_receipts = split_own_receipts(receipts)
         self.weight = packed_weight(body, receipts, len(transactions))
         self._offsets = offsets
         self.senders_fit = senders is None or len(senders) == 20 * len(transactions)
@@ -135,13 +151,8 @@ class PackedContents(Contents):
         return self._before[1] if self._offsets is None else logs_before_each(self._offsets)
 
     def may_have(self, groups: Iterable[Sequence[bytes]]) -> Iterable[int]:
-        """The indexes of the receipts that have the bytes of an address or topic of each group, in any place."""
-        receipts = self._receipts
-        indexes: Iterable[int] = range(len(receipts))
-        for group in groups:
-            if 0 < len(group) <= ALTERNATIVES_MAX:
-                indexes = sorted({index for entry in group for index in indexes if entry in receipts[index]})
-        return indexes
+        """The indexes of the receipts that have the bytes of an address or topic of each group."""
+        return receipts_with(self._receipts, groups)
 
     def _gas_and_log_counts(self) -> Iterable[tuple[int, int]]:
         return map(gas_and_log_count, self._receipts)

@@ -3,32 +3,27 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Final, NamedTuple
+from itertools import accumulate
+from typing import Final
 
-from evmesh.node.chain.store import ChainStore
-from evmesh.node.primitives.bounded_cache import BoundedCache
+from evmesh.node.chain.blooms import BlockSummary, BloomIndex
+from evmesh.node.chain.contents import Contents, receipts_with
+from evmesh.node.chain.excerpts import logs_before_each
+from evmesh.node.chain.store import ChainStore, weight_of_contents
+from evmesh.node.crypto.hashes import keccak256
+from evmesh.node.primitives import rlp
 from evmesh.node.primitives.frozen import frozen
-from evmesh.node.primitives.scalars import ZERO_HASH, Address, Hash32
+from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.storage import schema
-from evmesh.node.types.blocks import Header, bloom_of
-from evmesh.node.types.receipts import Log, bloom_bits
+from evmesh.node.storage.database import Database
+from evmesh.node.types.blocks import Header, transactions_in
+from evmesh.node.types.receipts import Log, bloom_bits, decode_own_logs, gas_and_log_count, split_own_receipts
+from evmesh.node.types.transactions import encoding_in
 
-SECTION_BLOCKS: Final = 1024
-BLOOMS_KEPT: Final = 16_384
-"""About 5 MB."""
+CACHED_BY_SEARCH_MAX: Final = 1_536
+"""A search adds blocks to the cache up to this weight, in transfers. With more they would displace each other."""
 
-READ_AGAIN_MAX: Final = 16
-"""Fewer blocks are read again for each search. Keeping every new block would soon displace other sections."""
-
-_Bloom = tuple[int, Hash32, int]
-"""A block's number and hash, and the bits of its bloom filter."""
-
-
-class _Section(NamedTuple):
-    end: int
-    """The last block that was read."""
-    end_hash: Hash32
-    blooms: tuple[_Bloom, ...]
+Groups = list[tuple[bytes, ...]]
 
 
 @frozen
@@ -41,19 +36,23 @@ class LogFilter:
     addresses: tuple[Address, ...] = ()
     topics: tuple[tuple[bytes, ...], ...] = ()
 
+    def groups(self) -> Groups:
+        """A matching log has one entry of each group. The arguments of an event come first: they exclude the most."""
+        return [group for group in (*self.topics[1:], self.addresses, *self.topics[:1]) if group]
+
     def bits(self) -> tuple[tuple[int, ...], ...]:
         """What the bloom filter of a block with a matching log has: of each group the bits of one entry."""
-        return tuple(tuple(map(bloom_bits, wanted)) for wanted in (self.addresses, *self.topics) if wanted)
+        return tuple(tuple(map(bloom_bits, group)) for group in self.groups())
 
     def matches(self, log: Log) -> bool:
         """Whether the log has one of the addresses and the topics."""
-        if self.addresses and log.address not in self.addresses:
+        address, topics, _ = log
+        if (self.addresses and address not in self.addresses) or len(self.topics) > len(topics):
             return False
-        if not self.topics:
-            return True
-        if len(self.topics) > len(log.topics):
-            return False
-        return all(not wanted or topic in wanted for wanted, topic in zip(self.topics, log.topics, strict=False))
+        for position, wanted in enumerate(self.topics):  # noqa: SIM110 - all() takes three times as long
+            if wanted and topics[position] not in wanted:
+                return False
+        return True
 
 
 @frozen
@@ -64,81 +63,77 @@ class FoundLog:
     log_index: int
     transaction_index: int
     transaction_hash: Hash32
-    block: Header
+    block: Header | BlockSummary
     removed: bool = False
 
 
 def logs_of_block(store: ChainStore, header: Header, wanted: LogFilter) -> list[FoundLog]:
     """Matching logs of one stored block, in order."""
-    if not _may_match(int.from_bytes(header.logs_bloom, "big"), wanted.bits()):
-        return []
-    return _matching_logs(store, header, wanted)
+    bloom = int.from_bytes(header.logs_bloom, "big")
+    may_match = all(any(bloom & bits == bits for bits in group) for group in wanted.bits())
+    contents = store.contents(header.hash) if may_match else None
+    return [] if contents is None else _from_contents(contents, wanted, wanted.groups())
 
 
-def _matching_logs(store: ChainStore, header: Header, wanted: LogFilter) -> list[FoundLog]:
-    contents = store.contents(header.hash)
-    if contents is None:
-        return []
+def _from_contents(contents: Contents, wanted: LogFilter, groups: Groups) -> list[FoundLog]:
     found: list[FoundLog] = []
     # a large block fills its bloom filter, and so do transfer logs (EIP-7708): most blocks have few matches or none
-    for index in contents.may_have((wanted.addresses, *wanted.topics)):
+    for index in contents.may_have(groups):
         tx_hash: Hash32 | None = None
         for log_index, log in enumerate(contents.receipts[index].logs, contents.logs_before[index]):
             if wanted.matches(log):
                 tx_hash = tx_hash or contents.transactions[index].hash
-                found.append(FoundLog(log, log_index, index, tx_hash, header))
+                found.append(FoundLog(log, log_index, index, tx_hash, contents.header))
     return found
 
 
-def _may_match(bloom: int, wanted: tuple[tuple[int, ...], ...]) -> bool:
-    return all(any(bloom & bits == bits for bits in group) for group in wanted)
+def _from_database(database: Database, block: BlockSummary, wanted: LogFilter, groups: Groups) -> list[FoundLog]:
+    """The same from the stored bytes, of which it decodes only what may match. Empty for a deleted block."""
+    receipts = split_own_receipts(database.get(schema.receipts(block.hash)) or rlp.EMPTY_LIST)
+    indexes = receipts_with(receipts, groups)
+    body = database.get(schema.body(block.hash)) if indexes else None
+    if body is None:
+        return []
+    transactions = transactions_in(body)
+    logs_before = _logs_before(database, block, receipts[: indexes[-1]])
+    found: list[FoundLog] = []
+    for index in indexes:
+        tx_hash: Hash32 | None = None
+        for log_index, log in enumerate(decode_own_logs(receipts[index]), logs_before[index]):
+            if wanted.matches(log):
+                tx_hash = tx_hash or keccak256(encoding_in(transactions[index]))
+                found.append(FoundLog(log, log_index, index, tx_hash, block))
+    return found
+
+
+def _logs_before(database: Database, block: BlockSummary, first_receipts: list[bytes]) -> list[int]:
+    """The number of logs before each of a block's first receipts, and before the next one."""
+    if not first_receipts:
+        return [0]
+    offsets = database.get(schema.offsets(block.hash))
+    if offsets is not None:
+        return logs_before_each(offsets)
+    return list(accumulate([gas_and_log_count(receipt)[1] for receipt in first_receipts], initial=0))
 
 
 class LogSearch:
-    """Searches the canonical chain.
-
-    It keeps the bloom filters of blocks with logs, in sections, so that a search over many blocks reads a few headers.
-    A section holds as long as the last block that was read for it is canonical. It is read from the database, and so is
-    everything that tells whether it holds: the chain may change meanwhile.
-    """
+    """Searches the canonical chain."""
 
     def __init__(self, store: ChainStore) -> None:
         self._store = store
-        self._sections: BoundedCache[int, _Section] = BoundedCache(BLOOMS_KEPT, lambda section: len(section.blooms) + 1)
+        self._blooms = BloomIndex(store)
 
     def find(self, first: int, last: int, wanted: LogFilter) -> Iterator[list[FoundLog]]:
         """Yield the matching logs of blocks ``first..last``, a list for each block that may have some.
 
         Also yields an empty list after each section, so that the caller can stop a long search.
         """
-        bits = wanted.bits()
-        for start in range(first - first % SECTION_BLOCKS, last + 1, SECTION_BLOCKS):
-            for number, block_hash, bloom in self._section(start, last):
-                if first <= number <= last and _may_match(bloom, bits):
-                    header = self._store.header(block_hash)
-                    if header is not None:
-                        yield _matching_logs(self._store, header, wanted)
+        groups, cached = wanted.groups(), 0
+        for blocks in self._blooms.find(first, last, groups):
+            for block in blocks:
+                if cached >= CACHED_BY_SEARCH_MAX:
+                    yield _from_database(self._store.database, block, wanted, groups)
+                elif (contents := self._store.contents(block.hash)) is not None:
+                    cached += weight_of_contents(contents)
+                    yield _from_contents(contents, wanted, groups)
             yield []
-
-    def _section(self, start: int, last: int) -> tuple[_Bloom, ...]:
-        """The filters of a section's blocks, at least up to ``last``. Reads only those that are not kept."""
-        section = self._sections.get(start)
-        if section is None or self._store.written_hash(section.end) != section.end_hash:
-            section = _Section(start - 1, ZERO_HASH, ())
-        end = min(last, start + SECTION_BLOCKS - 1)
-        if end <= section.end:
-            return section.blooms
-        end_hash = self._store.written_hash(end)
-        blooms = (*section.blooms, *self._read(section.end + 1, end))
-        is_worth_it = end - section.end >= READ_AGAIN_MAX or end == start + SECTION_BLOCKS - 1
-        # if the last block is another one after the reading, the chain has changed meanwhile
-        if is_worth_it and end_hash is not None and self._store.written_hash(end) == end_hash:
-            self._sections.put(start, _Section(end, end_hash, blooms))
-        return blooms
-
-    def _read(self, start: int, last: int) -> Iterator[_Bloom]:
-        for number, block_hash in self._store.canonical_hashes(start, last):
-            raw = self._store.database.get(schema.header(block_hash))
-            bloom = 0 if raw is None else bloom_of(raw)
-            if bloom:
-                yield number, block_hash, bloom

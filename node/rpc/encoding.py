@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
+from evmesh.node.chain.blooms import BlockSummary
 from evmesh.node.chain.contents import Contents
 from evmesh.node.chain.excerpts import Excerpt
 from evmesh.node.crypto.hashes import keccak256
@@ -188,16 +189,24 @@ def mined_transaction(where: Contents | Excerpt, index: int) -> Json:
 # --- receipts and logs --------------------------------------------------------------------------
 
 
-def log(value: Log, where: Header, transaction_hash: Hash32, index: int, log_index: int, removed: bool = False) -> Json:
+def log(
+    value: Log,
+    where: Header | BlockSummary,
+    transaction_hash: Hash32,
+    index: int,
+    log_index: int,
+    removed: bool = False,
+) -> Json:
     """A log. ``log_index`` is its index in the block."""
-    return {
-        "address": to_data(value.address),
-        "topics": list(map(to_data, value.topics)),
-        "data": to_data(value.data),
+    address, topics, data = value
+    return {  # without to_data, because a search could call it 700,000 times
+        "address": "0x" + address.hex(),
+        "topics": ["0x" + topic.hex() for topic in topics],
+        "data": "0x" + data.hex(),
         "blockNumber": to_quantity(where.number),
-        "transactionHash": to_data(transaction_hash),
+        "transactionHash": "0x" + transaction_hash.hex(),
         "transactionIndex": to_quantity(index),
-        "blockHash": to_data(where.hash),
+        "blockHash": "0x" + where.hash.hex(),
         "blockTimestamp": to_quantity(where.timestamp),
         "logIndex": to_quantity(log_index),
         "removed": removed,

@@ -188,6 +188,14 @@ def bloom_of(encoded_header: bytes) -> int:
     return int.from_bytes(encoded_header[_BLOOM_AT : _BLOOM_AT + 256], "big")
 
 
+_TIMESTAMP_ITEM: Final = list(HEADER_FIELDS).index("timestamp")
+
+
+def timestamp_of(encoded_header: bytes) -> int:
+    """The header's timestamp, without checking the other fields. Only for a node's own data."""
+    return rlp.as_int(rlp.decode_list(encoded_header)[_TIMESTAMP_ITEM], "timestamp")
+
+
 _BLOCK_ITEMS_MAX: Final = 4
 TRANSACTIONS_MAX: Final = 2**18
 """The most transactions that the decoder accepts in a block. So many transfers would need 5,500 M gas.
@@ -340,6 +348,11 @@ def split_body(header: Header, data: bytes) -> tuple[Block, list[bytes]]:
     """The block without transactions, and its encoded transactions. Only for a node's own data. Raises RLPError."""
     encoded, *others = rlp.split_list(data, _BLOCK_ITEMS_MAX)
     return block_from_parts(header, [rlp.EMPTY_LIST, *others]), rlp.split_list(encoded, len(encoded))
+
+
+def transactions_in(body: bytes) -> list[bytes]:
+    """Only the encoded transactions of ``split_body``."""
+    return rlp.split_list(rlp.split_list(body, _BLOCK_ITEMS_MAX)[0], len(body))
 
 
 def decode_block(data: bytes) -> Block:

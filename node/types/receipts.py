@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import field
 from functools import lru_cache
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, cast
 
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.primitives import rlp
@@ -28,14 +28,17 @@ class Log(NamedTuple):
         return self.address, self.topics, self.data
 
 
+def bloom_positions(entry: bytes) -> list[int]:
+    """The positions of the three bits for an address or topic (M3:2048)."""
+    digest = keccak256(entry)
+    return [int.from_bytes(digest[offset : offset + 2], "big") & 2047 for offset in (0, 2, 4)]
+
+
 @lru_cache(maxsize=4096)
 def bloom_bits(entry: bytes) -> int:
-    """The three bits for an address or topic, as a 2048-bit number (M3:2048)."""
-    digest = keccak256(entry)
-    bits = 0
-    for offset in (0, 2, 4):
-        bits |= 1 << (int.from_bytes(digest[offset : offset + 2], "big") & 2047)
-    return bits
+    """The same bits as a 2048-bit number."""
+    first, second, third = bloom_positions(entry)
+    return 1 << first | 1 << second | 1 << third
 
 
 def bloom_in_python(logs: Iterable[Log]) -> bytes:
@@ -147,6 +150,11 @@ def split_receipts(data: bytes) -> list[bytes]:
     return [rlp.as_bytes(item, "receipt") for item in rlp.decode_list(rlp.limited(data))]
 
 
+def split_own_receipts(data: bytes) -> list[bytes]:
+    """As ``split_receipts``, but several times as fast. Only for a node's own data: the items are unchecked."""
+    return cast("list[bytes]", rlp.decode_list(data))
+
+
 def decode_own_receipt(data: bytes) -> Receipt:
     """As ``decode_receipt``, but several times as fast. Only for a node's own data: the fields are unchecked."""
     kind, encoded = _type_and_list(data)
@@ -159,6 +167,12 @@ def decode_own_receipt(data: bytes) -> Receipt:
         bloom,
         tuple([Log(address, tuple(topics), content) for address, topics, content in logs]),
     )
+
+
+def decode_own_logs(data: bytes) -> list[Log]:
+    """Only the logs of ``decode_own_receipt``."""
+    fields: Any = rlp.decode(_type_and_list(data)[1])
+    return [Log(address, tuple(topics), content) for address, topics, content in fields[3]]
 
 
 def gas_and_log_count(data: bytes) -> tuple[int, int]:

@@ -2,16 +2,22 @@
 
 from __future__ import annotations
 
+import random
+from dataclasses import replace
+
 import pytest
 
-from evmesh.node.chain import logs
+from evmesh.node.chain import blooms, excerpts, logs
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.genesis import genesis_from_json
-from evmesh.node.chain.logs import LogFilter
+from evmesh.node.chain.logs import LogFilter, LogSearch
+from evmesh.node.chain.store import ChainStore
 from evmesh.node.primitives.scalars import Address
+from evmesh.node.storage import schema
+from evmesh.node.storage.database import Batch
 from evmesh.node.types.blocks import bloom_of
 from evmesh.node.types.transactions import Transaction
-from tests.builders import address, advance, build, genesis_json, make_chain, transfer
+from tests.builders import address, advance, build, genesis_json, key, make_chain, transfer
 
 LOGGER = Address(b"\xaa" * 20)
 CODE = bytes.fromhex("600035" + "60006000" + "a1" + "00")
@@ -55,7 +61,7 @@ async def test_logs_are_found_by_address_and_topic(chain: Chain) -> None:
 
 
 async def test_a_section_holds_until_a_reorganisation(chain: Chain, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(logs, "SECTION_BLOCKS", 2)
+    monkeypatch.setattr(blooms, "SECTION_BLOCKS", 2)
     base = await advance(chain, _log(0, 1))
     left = await build(chain, base.header, _log(1, 1))
     left_top = await build(chain, left.header, _log(2, 1))
@@ -74,7 +80,7 @@ async def test_a_search_during_the_write_of_a_reorganisation_keeps_nothing_wrong
     chain: Chain, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A worker thread searches when the database has the new branch, but the node has the old head."""
-    monkeypatch.setattr(logs, "SECTION_BLOCKS", 2)
+    monkeypatch.setattr(blooms, "SECTION_BLOCKS", 2)
     base = await advance(chain, _log(0, 1))
     left = await build(chain, base.header, _log(1, 1))
     left_top = await build(chain, left.header, _log(2, 1))
@@ -89,7 +95,7 @@ async def test_a_search_during_the_write_of_a_reorganisation_keeps_nothing_wrong
 
 
 async def test_a_known_section_is_not_read_again(chain: Chain, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(logs, "SECTION_BLOCKS", 2)
+    monkeypatch.setattr(blooms, "SECTION_BLOCKS", 2)
     for nonce in range(4):
         await advance(chain, _log(nonce, nonce))
     read: list[int] = []
@@ -102,7 +108,7 @@ async def test_a_known_section_is_not_read_again(chain: Chain, monkeypatch: pyte
 
 
 async def test_a_section_that_grows_is_read_on_from_its_end(chain: Chain, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(logs, "READ_AGAIN_MAX", 2)
+    monkeypatch.setattr(blooms, "READ_AGAIN_MAX", 2)
     read: list[int] = []
     canonical_hashes = chain.store.canonical_hashes
     monkeypatch.setattr(
@@ -122,3 +128,83 @@ async def test_a_section_that_grows_is_read_on_from_its_end(chain: Chain, monkey
     assert _found(chain, 0, 3, _topic(1)) == [(1, 0, 0), (2, 0, 0), (3, 0, 0)]
     assert _found(chain, 0, 3, _topic(2)) == []
     assert read == [0, 3, 0], "the block that was read last is not canonical any more"
+
+
+WORDS = [bytes(32), bytes(31) + b"\x01", bytes(12) + LOGGER, b"\x07" * 9 + bytes(23), bytes(range(32)), b"\xff" * 32]
+
+
+def _random_logs(chance, nonce):
+    """A creation with up to three logs. Their data can look like a topic."""
+    code = b""
+    for _ in range(chance.randrange(4)):
+        topics = chance.choices(WORDS, k=chance.randrange(5))
+        code += b"\x7f" + chance.choice(WORDS) + b"\x5f\x52"
+        code += b"".join(b"\x7f" + topic for topic in topics) + b"\x60\x20\x5f" + bytes([0xA0 + len(topics)])
+    fees = {"type": chance.choice((0, 2)), "max_fee_per_gas": 10**10, "max_priority_fee_per_gas": 10**10}
+    return replace(transfer(0, nonce, data=code, gas_limit=200_000, **fees), to=None).signed_by(key(0))
+
+
+@pytest.mark.parametrize("cached_max", [0, 20, 10_000])
+async def test_a_search_finds_the_same_as_a_look_at_each_log(chain, monkeypatch, cached_max):
+    monkeypatch.setattr(logs, "CACHED_BY_SEARCH_MAX", cached_max)
+    monkeypatch.setattr(blooms, "SECTION_BLOCKS", 4)
+    monkeypatch.setattr(excerpts, "TRANSACTIONS_MIN", 4)
+    chance, nonces, all_logs = random.Random(1), iter(range(100)), []
+    for count in (1, 6, 0, 3, 1, 1, 8, 2, 5):
+        block = await advance(chain, *(_random_logs(chance, next(nonces)) for _ in range(count)))
+        in_block = [(log, at) for at, receipt in enumerate(chain.store.receipts(block.hash)) for log in receipt.logs]
+        all_logs += [
+            (log, block.number, block.hash, block.header.timestamp, at, block.transactions[at].hash, log_index)
+            for log_index, (log, at) in enumerate(in_block)
+        ]
+    search, total = LogSearch(ChainStore(chain.store.database)), 0
+    for _ in range(300):
+        addresses = tuple(row[0].address for row in chance.sample(all_logs, chance.choice((0, 0, 1, 5, 12))))
+        topics = tuple(tuple(chance.sample(WORDS, chance.randrange(4))) for _ in range(chance.randrange(4)))
+        first, last = sorted(chance.choices(range(10), k=2))
+        expected = [
+            (log, number, *rest)
+            for log, number, *rest in all_logs
+            if first <= number <= last
+            and log.address in (addresses or [log.address])
+            and len(log.topics) >= len(topics)
+            if all(topic in (wanted or WORDS) for topic, wanted in zip(log.topics, topics, strict=False))
+        ]
+        found = [item for some in search.find(first, last, LogFilter(addresses, topics)) for item in some]
+        assert list(map(_row, found)) == expected
+        total += len(found)
+    assert total > 500
+
+
+def _row(found):
+    block = found.block.number, found.block.hash, found.block.timestamp
+    return found.log, *block, found.transaction_index, found.transaction_hash, found.log_index
+
+
+async def test_a_long_search_caches_few_blocks_and_decodes_only_matches_of_the_others(chain, monkeypatch):
+    monkeypatch.setattr(logs, "CACHED_BY_SEARCH_MAX", 10)
+    blocks = [await advance(chain, _log(nonce, 1000), _log(nonce + 1, 2000)) for nonce in range(0, 10, 2)]
+    store, decoded, decode = ChainStore(chain.store.database), [], logs.decode_own_logs
+    monkeypatch.setattr(logs, "decode_own_logs", lambda data: decoded.append(data) or decode(data))
+    assert sum(map(len, LogSearch(store).find(0, 5, _topic(2000)))) == 5
+    assert [store.is_cached(block.hash) for block in blocks] == [True, True, False, False, False]
+    assert len(decoded) == 3
+
+
+async def test_bloom_filters_exclude_blocks(chain):
+    for nonce in range(5):
+        await advance(chain, _log(nonce, nonce))
+    index, topics = blooms.BloomIndex(chain.store), [number.to_bytes(32) for number in (1, 3, 9)]
+    assert [block.number for block in next(index.find(0, 5, [topics, [LOGGER]]))] == [2, 4]
+    assert next(index.find(0, 5, [topics, [address(0)]])) == []
+
+
+@pytest.mark.parametrize("entry", [schema.receipts, schema.body])
+async def test_a_block_that_is_deleted_during_a_search_has_no_logs(chain, monkeypatch, entry):
+    monkeypatch.setattr(logs, "CACHED_BY_SEARCH_MAX", 0)
+    gone = await advance(chain, _log(0, 1))
+    await advance(chain, _log(1, 1))
+    batch = Batch()
+    batch.delete(entry(gone.hash))
+    chain.store.database.write(batch, durable=False)
+    assert _found(chain, 0, 2, _topic(1)) == [(2, 0, 0)]

@@ -1,0 +1,105 @@
+"""Finds the canonical blocks whose bloom filters may have certain addresses and topics.
+
+The filters of blocks with logs are kept in sections, so that a search over many blocks reads few headers. A section is
+a table of bytes with a row for each such block. An address or topic sets three bits, so a search reads three columns.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import compress
+from struct import Struct
+from typing import Final, NamedTuple
+
+from evmesh.node.chain.store import ChainStore
+from evmesh.node.primitives.bounded_cache import BoundedCache
+from evmesh.node.primitives.scalars import ZERO_HASH, Hash32
+from evmesh.node.storage import schema
+from evmesh.node.types.blocks import bloom_of, timestamp_of
+from evmesh.node.types.receipts import BLOOM_BYTES, bloom_positions
+
+SECTION_BLOCKS: Final = 1024
+BLOOMS_KEPT: Final = 24_576
+"""7.5 MB. The cache is sure to keep only half of them, which is enough for a search over 10,000 blocks."""
+READ_AGAIN_MAX: Final = 16
+"""Fewer blocks are read again for each search. Keeping every new block would soon displace other sections."""
+
+_SUMMARY: Final = Struct(">Q32sQ")
+_ROW_BYTES: Final = _SUMMARY.size + BLOOM_BYTES
+"""A row is a block's summary and then its filter, lowest bit first."""
+
+
+class BlockSummary(NamedTuple):
+    """The fields of a header that clients get with each log."""
+
+    number: int
+    hash: Hash32
+    timestamp: int
+
+
+class _Section(NamedTuple):
+    end: int
+    """The last block that was read."""
+    end_hash: Hash32
+    rows: bytes
+
+
+def _matching_rows(rows: bytes, groups: Sequence[Sequence[Sequence[int]]]) -> Iterator[BlockSummary]:
+    """The blocks whose filters have all bit positions of one entry of each group."""
+    starts = range(0, len(rows), _ROW_BYTES)
+    # these numbers have a byte for each row, which is 1 if the row matches
+    with_all_groups = int.from_bytes(b"\x01" * len(starts))
+    for group in groups:
+        with_this_group = 0
+        for positions in group:
+            with_entry = with_all_groups
+            for position in positions:
+                if with_entry:
+                    with_entry &= int.from_bytes(rows[_SUMMARY.size + position // 8 :: _ROW_BYTES]) >> position % 8
+            with_this_group |= with_entry
+        with_all_groups = with_this_group
+    for start in compress(starts, with_all_groups.to_bytes(len(starts))):
+        yield BlockSummary(*_SUMMARY.unpack_from(rows, start))
+
+
+class BloomIndex:
+    """The sections of the canonical chain.
+
+    A section is valid as long as the last block that was read for it is canonical. Only the database can tell that,
+    because the chain may change during a search.
+    """
+
+    def __init__(self, store: ChainStore) -> None:
+        self._store = store
+        self._sections: BoundedCache[int, _Section] = BoundedCache(
+            BLOOMS_KEPT, lambda section: len(section.rows) // _ROW_BYTES + 1
+        )
+
+    def find(self, first: int, last: int, groups: Sequence[Sequence[bytes]]) -> Iterator[list[BlockSummary]]:
+        """For each section, yield those of blocks ``first..last`` that may have an address or topic of each group."""
+        positions = [list(map(bloom_positions, group)) for group in groups]
+        for start in range(first - first % SECTION_BLOCKS, last + 1, SECTION_BLOCKS):
+            matching = _matching_rows(self._rows(start, last), positions)
+            yield [block for block in matching if first <= block.number <= last]
+
+    def _rows(self, start: int, last: int) -> bytes:
+        """The rows of a section, at least up to block ``last``. Reads only those that are not kept."""
+        section = self._sections.get(start)
+        if section is None or self._store.written_hash(section.end) != section.end_hash:
+            section = _Section(start - 1, ZERO_HASH, b"")
+        end = min(last, start + SECTION_BLOCKS - 1)
+        if end <= section.end:
+            return section.rows
+        end_hash = self._store.written_hash(end)
+        rows = section.rows + b"".join(self._read(section.end + 1, end))
+        is_worth_it = end - section.end >= READ_AGAIN_MAX or end == start + SECTION_BLOCKS - 1
+        # if the last block is another one after the reading, the chain has changed meanwhile
+        if is_worth_it and end_hash is not None and self._store.written_hash(end) == end_hash:
+            self._sections.put(start, _Section(end, end_hash, rows))
+        return rows
+
+    def _read(self, start: int, last: int) -> Iterator[bytes]:
+        for number, block_hash in self._store.canonical_hashes(start, last):
+            raw = self._store.database.get(schema.header(block_hash))
+            if raw is not None and (bloom := bloom_of(raw)):
+                yield _SUMMARY.pack(number, block_hash, timestamp_of(raw)) + bloom.to_bytes(BLOOM_BYTES, "little")
