@@ -116,15 +116,16 @@ class Views:
     def block_hashes(self, parent: Header) -> Callable[[int], Hash32]:
         """A function from height to block hash for BLOCKHASH in a child of ``parent``.
 
-        It follows parent hashes down to the canonical chain, then reads the canonical index.
+        It follows parent hashes down to the canonical chain, then reads the canonical index. Threads can share it.
         """
         known: dict[int, Hash32] = {parent.number: parent.hash}
         lowest = parent
 
         def block_hash(number: int) -> Hash32:
             nonlocal lowest
+            reached = lowest  # another thread may go lower meanwhile
             while number not in known:
-                if self._store.canonical_hash(lowest.number) == lowest.hash:
+                if self._store.canonical_hash(reached.number) == reached.hash:
                     found = self._store.canonical_hash(number)
                     if found is None and (pin := self.pin(parent)) is not None:
                         found = pin[0].block_hash(number)
@@ -132,11 +133,11 @@ class Views:
                         raise CorruptDatabase(f"no canonical block {number} below block {parent.number}")
                     known[number] = found
                     break
-                ancestor = self.header(lowest.parent_hash)
+                ancestor = self.header(reached.parent_hash)
                 if ancestor is None:
-                    raise CorruptDatabase(f"parent 0x{lowest.parent_hash.hex()} of a known block is missing")
+                    raise CorruptDatabase(f"parent 0x{reached.parent_hash.hex()} of a known block is missing")
                 known[ancestor.number] = ancestor.hash
-                lowest = ancestor
+                lowest = reached = ancestor
             return known[number]
 
         return block_hash

@@ -150,7 +150,7 @@ class BlockTables(ABC):
     ) -> TransactionResult | None:
         """Execute a valid transaction. ``price``: wei per gas; ``gas``: for the message; ``floor``: the calldata floor.
 
-        ``call_gas``: revert all changes, and give up if the message needs more than this gas. Code cannot notice that.
+        ``call_gas``: drop all changes and logs, and give up if the message needs more gas. Code cannot notice that.
         None if the machine cannot. Then nothing has changed, and the caller must ``settle`` and execute it on the host.
         """
 

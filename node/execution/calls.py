@@ -87,6 +87,11 @@ class CallRequest:
         return self.gas_price if self.gas_price is not None else self.max_fee_per_gas or 0
 
     @property
+    def is_free(self) -> bool:
+        """Whether the call has no fees. Then its code reads a base fee of 0, as in geth."""
+        return not (self.fee_cap or (self.gas_price is None and self.max_priority_fee_per_gas))
+
+    @property
     def type(self) -> int:
         """The type of transaction that has these parameters, without one for access lists only."""
         return SET_CODE if self.authorization_list else BLOB if self.blob_versioned_hashes else FEE_MARKET
@@ -140,6 +145,10 @@ class CallSetup:
         """The gas limit of a call: the requested one or the cap."""
         return self.gas_cap if request.gas is None else min(request.gas, self.gas_cap)
 
+    def on_machine(self, vm: VirtualMachine) -> CallSetup:
+        """The same with another machine."""
+        return CallSetup(self.view, ExecutionContext(self.context.block, self.context.spec, vm), self.gas_cap)
+
 
 def call(request: CallRequest, setup: CallSetup) -> CallResult:
     """Execute ``request``. Raises InvalidTransaction if its fees, its gas limit or the balance are too low."""
@@ -148,15 +157,21 @@ def call(request: CallRequest, setup: CallSetup) -> CallResult:
 
 
 def short_call(request: CallRequest, setup: CallSetup, tables: BlockTables, gas_max: int) -> Outcome | None:
-    """Execute a free call on the machine's tables of the block. Raises InvalidTransaction as ``call``.
+    """Execute a call on the machine's tables of the block. Raises InvalidTransaction as ``call``.
 
     None if the machine cannot do that, or not with ``gas_max``.
     """
     block, spec = setup.context.block, setup.context.spec
     tx = request.transaction(request.type, block.chain_id, 0, setup.gas_of(request))
     intrinsic, floor, _ = _gas_of_call(tx, request.sender, tables, block, spec)
-    ran = tables.run_transaction(tx, request.sender, 0, tx.gas_limit - intrinsic, floor, call_gas=gas_max)
+    price = tx.effective_gas_price(block.base_fee_per_gas)
+    ran = tables.run_transaction(tx, request.sender, price, tx.gas_limit - intrinsic, floor, call_gas=gas_max)
     return None if ran is None else ran.outcome
+
+
+def without_base_fee(context: ExecutionContext) -> ExecutionContext:
+    """The context of a free call."""
+    return ExecutionContext(replace(context.block, base_fee_per_gas=0), context.spec, context.vm)
 
 
 def run_call(
@@ -169,9 +184,8 @@ def run_call(
     """Execute ``request`` with the gas limit ``gas``. Leaves its changes in ``journal``. Raises InvalidTransaction."""
     nonce = journal.nonce(request.sender) if request.nonce is None else request.nonce
     tx = request.transaction(request.type, context.block.chain_id, nonce, gas)
-    if tx.max_fee_per_gas == 0 and tx.max_priority_fee_per_gas == 0 and context.block.base_fee_per_gas:
-        # a call without fees is free: its code reads a base fee of 0, as in geth
-        context = replace(context, block=replace(context.block, base_fee_per_gas=0))
+    if request.is_free and context.block.base_fee_per_gas:
+        context = without_base_fee(context)
     checked = check_call(tx, request.sender, journal, context.block, context.spec)
     return apply_transaction(checked, journal, context, tracer)
 

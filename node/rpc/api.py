@@ -6,6 +6,8 @@ from evmesh.node.primitives.frozen import frozen
 from evmesh.node.rpc.backend import Backend
 from evmesh.node.rpc.block_lookup import BlockLookup
 from evmesh.node.rpc.brief_calls import BriefCalls
+from evmesh.node.rpc.call_blocks import CallBlocks
+from evmesh.node.rpc.call_tables import CallTables
 from evmesh.node.rpc.dev_ledger import LedgerDesk
 from evmesh.node.rpc.dev_transactions import DevTransactions
 from evmesh.node.rpc.fee_oracle import FeeOracle
@@ -25,6 +27,9 @@ class Api:
     """For traces and replays, which have a longer time limit."""
     brief: BriefCalls
     """For calls that are short enough for the event loop."""
+    lane_tables: CallTables
+    """For the other calls. Only functions that ``lane`` runs may use them."""
+    call_blocks: CallBlocks
     blocks: BlockLookup
     pending: PendingBlocks
     dev: DevTransactions
@@ -60,6 +65,8 @@ def make_api(backend: Backend) -> Api:
         lane=lane,
         trace_lane=WorkLane(runtime.workers, runtime.clock, limits.trace_time_ms, limits.traces_queued_max),
         brief=BriefCalls(runtime.clock, on_demand=backend.ledger is not None),
+        lane_tables=CallTables(),
+        call_blocks=CallBlocks(backend, blocks),
         blocks=blocks,
         pending=pending,
         dev=_desk(backend),

@@ -12,31 +12,22 @@ thread for a while.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 from typing import Any, Final
 
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.evm.frame import ChildCall, Frame, GasFloorReached
-from evmesh.node.evm.machine import BlockTables, FrameResult, MessageMachine, Tracer, TransactionResult, VirtualMachine
+from evmesh.node.evm.machine import FrameResult, MessageMachine, Tracer, VirtualMachine
 from evmesh.node.evm.outcome import Outcome
 from evmesh.node.execution.calls import (
     CallRequest,
-    CallSetup,
-    Execute,
+    call,
     estimate_gas,
-    on_tables,
     on_the_state,
-    short_call,
 )
-from evmesh.node.execution.context import ExecutionContext
-from evmesh.node.execution.transaction import warm_at_start
-from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Address
+from evmesh.node.rpc.call_blocks import CallBlock
+from evmesh.node.rpc.call_tables import CallTables, checked
 from evmesh.node.runtime.clock import Clock
-from evmesh.node.state.journal import JournaledState
-from evmesh.node.state.pinned import NotHere
-from evmesh.node.state.view import StateView
-from evmesh.node.types.blocks import Header
 
 GAS_MAX: Final = 40_000
 """Takes 3 ms at most."""
@@ -50,8 +41,6 @@ ACCESSES_MAX: Final = 20
 CREDIT_MS_MAX: Final = 40
 SHARE: Final = 0.9
 """Share of the event loop's time that short calls may use in the long run; CREDIT_MS_MAX can be used at once."""
-LOOK_EVERY: Final = 16
-"""After so many calls it checks how much state the machine's tables have. GAS_MAX pays for 20 slots."""
 LONG_KEPT: Final = 1_024
 """How many aborted calls are remembered, by target and selector. Such calls go to the worker thread directly."""
 
@@ -105,18 +94,6 @@ class ShortMessages(MessageMachine):
         return outcome
 
 
-@frozen
-class BlockContext:
-    """State and context for calls on one block, kept because most calls read the same block.
-
-    ``free``: the same with base fee 0, for calls without a gas price.
-    """
-
-    header: Header
-    setup: CallSetup
-    free: CallSetup
-
-
 def _kind(request: CallRequest) -> tuple[Address | None, bytes]:
     """Calls of this kind mostly take equally long: the target and the selector, or the hash of the init code."""
     return request.to, request.data[:4] if request.to is not None else keccak256(request.data)
@@ -128,35 +105,19 @@ def _is_slow_to_start(request: CallRequest) -> bool:
     return bool(request.authorization_list) or accesses > ACCESSES_MAX
 
 
-def _a_few(execute: Execute) -> Execute:
-    """The same, but raises GasFloorReached after EXECUTIONS_MAX executions."""
+def _execution_counter() -> Callable[[], None]:
+    """A function that raises GasFloorReached when it is called more than EXECUTIONS_MAX times."""
     left = iter(range(EXECUTIONS_MAX))
 
-    def execute_again(gas: int) -> TransactionResult | None:
+    def count() -> None:
         if next(left, None) is None:
             raise GasFloorReached
-        return execute(gas)
 
-    return execute_again
-
-
-def _free(context: ExecutionContext) -> ExecutionContext:
-    """With base fee 0."""
-    return replace(context, block=replace(context.block, base_fee_per_gas=0))
-
-
-def _open_tables(setup: CallSetup, vm: VirtualMachine) -> BlockTables | None:
-    """The machine's tables for calls on this block; None if it has none."""
-    if not isinstance(vm, MessageMachine):
-        return None
-    spec = setup.context.spec
-    host = JournaledState(setup.view)
-    host.begin_transaction(warm=warm_at_start(spec))
-    return vm.open_block(host, setup.context.block, spec)
+    return count
 
 
 class BriefCalls:
-    """Decides which calls run on the event loop."""
+    """Decides which calls run on the event loop, and runs them."""
 
     def __init__(self, clock: Clock, on_demand: bool = False) -> None:
         self._clock = clock
@@ -167,65 +128,33 @@ class BriefCalls:
         self._credit_ms = float(CREDIT_MS_MAX)
         self._credited_ms = clock.monotonic_ms()
         self._long: dict[tuple[Address | None, bytes], None] = {}
-        self._last: BlockContext | None = None
-        self._tables: BlockTables | None = None
-        """The machine's tables for free calls on the last block."""
-        self._runs = 0
+        self._tables = CallTables()
 
-    def block_context(self, header: Header, view: StateView, make: Callable[[], CallSetup]) -> BlockContext:
-        """The context for calls on this block. Calls ``make`` if the last call was on another block."""
-        last = self._last
-        if last is None or last.header is not header or last.setup.view is not view:
-            setup = make()
-            last = self._last = BlockContext(header, setup, replace(setup, context=_free(setup.context)))
-            self._free_tables()
-        return last
+    def call(self, request: CallRequest, block: CallBlock) -> Outcome:
+        """Execute a call. Raises GasFloorReached if it is too long, or InvalidTransaction."""
+        setup = block.setup
+        if request.to in setup.context.spec.precompiles:
+            raise GasFloorReached
+        outcome = self._tables.call(request, block, self.gas_max)
+        if outcome is None:
+            outcome = call(request, setup.on_machine(BriefMachine(setup.context.vm, self.gas_max))).outcome
+        return outcome
 
-    def _free_tables(self) -> None:
-        if self._tables is not None:
-            self._tables.abandon()
-            self._tables = None
-
-    def run(self, request: CallRequest) -> Outcome | None:
-        """Execute a free call on the block of ``block_context``, in compiled code.
-
-        None if it is too long or this machine cannot. Raises InvalidTransaction. What calls read stays in the machine's
-        tables until the next block.
-        """
-        assert self._last is not None, "the caller has asked for the context"
-        setup = self._last.free
-        self._runs += 1
-        if self._tables is not None and self._runs % LOOK_EVERY == 0 and self._tables.is_large:
-            self._free_tables()
-        if self._tables is None:
-            self._tables = _open_tables(setup, setup.context.vm)
-            if self._tables is None:
-                return None
-        try:
-            return short_call(request, setup, self._tables, self.gas_max)
-        except NotHere:
-            self._free_tables()  # the tables keep this exception, and would raise it for every further call
-            raise
-
-    def estimate(self, request: CallRequest, setup: CallSetup, vm: VirtualMachine) -> int | None:
-        """As ``estimate_gas``, in compiled code. None if this machine cannot.
+    def estimate(self, request: CallRequest, block: CallBlock) -> int | None:
+        """As ``estimate_gas``, in compiled code. None if the machine has none.
 
         Raises GasFloorReached if an execution is too long.
         """
+        setup, vm, count = block.setup, block.setup.context.vm, _execution_counter()
         if not isinstance(vm, MessageMachine):
             return None
         if request.to is None:
-            context = replace(setup.context, vm=ShortMessages(vm, self.gas_max))
-            return estimate_gas(request, setup, execute=_a_few(on_the_state(request, replace(setup, context=context))))
-        if not (request.fee_cap or request.max_priority_fee_per_gas):
-            setup = replace(setup, context=_free(setup.context))
-        tables = _open_tables(setup, vm)
-        if tables is None:
-            return None
-        try:
-            return estimate_gas(request, setup, execute=_a_few(on_tables(request, setup, tables, self.gas_max)))
-        finally:
-            tables.abandon()
+            execute = on_the_state(request, setup.on_machine(ShortMessages(vm, self.gas_max)))
+            return estimate_gas(request, setup, execute=checked(execute, count))
+        gas = self._tables.estimate(request, block, self.gas_max, count)
+        if gas is None:
+            raise GasFloorReached
+        return gas
 
     def may_begin(self, request: CallRequest, may_create: bool = False) -> bool:
         """Whether to run the call on the event loop. If so, call ``ended`` after it."""

@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine
-from dataclasses import replace
-from typing import Any
+from typing import Any, TypeVar
 
 from evmesh.node.evm.frame import Frame, GasFloorReached
 from evmesh.node.evm.machine import BlockTables, FrameResult, MessageMachine, Tracer, VirtualMachine
 from evmesh.node.evm.outcome import Outcome
-from evmesh.node.evm.spec import Spec
 from evmesh.node.evm.tracers.words import failure
 from evmesh.node.execution.calls import (
     CallRequest,
-    CallResult,
     CallSetup,
     ExecutionHalted,
     ExecutionReverted,
@@ -22,22 +19,21 @@ from evmesh.node.execution.calls import (
     create_access_list,
     estimate_gas,
 )
-from evmesh.node.execution.context import execution_context
 from evmesh.node.execution.geth_words import geth_message
-from evmesh.node.execution.overrides import BlockOverrides, OverrideError, with_moved_precompiles
+from evmesh.node.execution.overrides import BlockOverrides
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
-from evmesh.node.primitives.scalars import ZERO_HASH, Hash32
 from evmesh.node.rpc import encoding
 from evmesh.node.rpc.api import Api
-from evmesh.node.rpc.brief_calls import BriefMachine
+from evmesh.node.rpc.call_blocks import CallBlock
 from evmesh.node.rpc.call_parameters import BlockOverridesArgument, CallArgument, StateOverrides, StateOverridesArgument
-from evmesh.node.rpc.errors import RpcError, execution_reverted, refused, successful_output
+from evmesh.node.rpc.call_tables import CallTables
+from evmesh.node.rpc.errors import execution_reverted, refused, successful_output
 from evmesh.node.rpc.methods import Json, method
 from evmesh.node.rpc.parameters import BlockId, Tag
 from evmesh.node.rpc.work_lane import Deadline
-from evmesh.node.state.overrides import overridden
-from evmesh.node.types.blocks import Header
 from evmesh.node.types.invalid import InvalidTransaction
+
+T = TypeVar("T")
 
 
 class TimedMachine(MessageMachine):
@@ -76,39 +72,11 @@ def call_setup(
     deadline: Deadline | None = None,
 ) -> CallSetup:
     """The state and block context for a call, with the client's overrides. Raises RpcError."""
-    backend = api.backend
-    header, view = api.blocks.state(block)
-    machine = TimedMachine(backend.vm, deadline or api.lane.deadline())
-    spec = rules(api, header, state, changes)
-    context = execution_context(header, spec, machine, backend.chain.chain_id, known_hashes(api, header))
-    if changes is not None:
-        context = replace(context, block=changes.applied_to(context.block))
-    return CallSetup(view if state is None else overridden(view, state.accounts), context, backend.limits.gas_cap)
+    return _timed(api.call_blocks.get(block, state, changes), deadline or api.lane.deadline())
 
 
-def rules(api: Api, header: Header, state: StateOverrides | None, changes: BlockOverrides | None) -> Spec:
-    """The fork's rules for the block, with overridden number and time, and moved precompiles. Raises RpcError."""
-    if changes is not None and (changes.number is not None or changes.time is not None):
-        header = replace(
-            header,
-            number=header.number if changes.number is None else changes.number,
-            timestamp=header.timestamp if changes.time is None else changes.time,
-        )
-    spec = api.backend.chain.spec_for(header)
-    if state is None:
-        return spec
-    try:
-        return with_moved_precompiles(spec, state.moves)
-    except OverrideError as error:
-        raise refused(str(error)) from None
-
-
-def known_hashes(api: Api, header: Header) -> Callable[[int], Hash32]:
-    """A function for BLOCKHASH in this block. It returns 0 for blocks that only exist through an overridden number."""
-    chain = api.backend.chain
-    parent = chain.header_by_hash(header.parent_hash) or header
-    block_hash = chain.block_hashes(parent)
-    return lambda number: block_hash(number) if number <= parent.number else ZERO_HASH
+def _timed(block: CallBlock, deadline: Deadline) -> CallSetup:
+    return block.setup.on_machine(TimedMachine(block.setup.context.vm, deadline))
 
 
 def check_chain(request: CallRequest, chain_id: int) -> None:
@@ -119,19 +87,20 @@ def check_chain(request: CallRequest, chain_id: int) -> None:
 
 def run_call(function: Callable[..., Any], request: CallRequest, setup: CallSetup) -> Any:
     """Call a function of execution/calls.py. Raises RpcError with geth's message where it fails."""
+    return _run(request, setup, function, setup)
+
+
+def _run(request: CallRequest, setup: CallSetup, function: Callable[..., T], *arguments: Any) -> T:
+    """``function(request, *arguments)``, with geth's errors."""
     check_chain(request, setup.context.block.chain_id)
     try:
-        return function(request, setup)
+        return function(request, *arguments)
     except InvalidTransaction as error:
-        raise _refused_call(error, request, setup.gas_cap) from error
+        raise refused(f"err: {geth_message(error)} (supplied gas {request.gas or setup.gas_cap})") from error
     except ExecutionReverted as error:
         raise execution_reverted(error.data) from error
     except (ExecutionHalted, GasRequiredExceedsAllowance) as error:
         raise refused(str(error)) from error
-
-
-def _refused_call(error: InvalidTransaction, request: CallRequest, gas_cap: int) -> RpcError:
-    return refused(f"err: {geth_message(error)} (supplied gas {request.gas or gas_cap})")
 
 
 @method("eth_call")
@@ -143,48 +112,27 @@ def eth_call(
     changes: BlockOverridesArgument | None = None,
 ) -> str | Coroutine[Any, Any, str]:
     """Execute a call and return its output. A revert is error 3, with the output in ``data``."""
-    if state is None and changes is None and api.brief.may_begin(request):
+    found = api.call_blocks.get(block, state, changes)
+    if not found.has_overrides and api.brief.may_begin(request):
         try:
-            return _brief_call(api, request, block)
+            return to_data(successful_output(_run(request, found.setup, api.brief.call, found)))
         except GasFloorReached:
             api.brief.was_long(request)
         finally:
             api.brief.ended()
-    return _call_in_lane(api, request, call_setup(api, block, state, changes))
+    return _in_lane(api, _long_call, request, found)
 
 
-def _brief_call(api: Api, request: CallRequest, block: BlockId) -> str:
-    """Execute the call on the event loop. Raises GasFloorReached if it takes too long, or RpcError."""
-    backend, chain = api.backend, api.backend.chain
-    header, view = api.blocks.state(block)
-
-    def make() -> CallSetup:
-        spec = chain.spec_for(header)
-        context = execution_context(header, spec, backend.vm, chain.chain_id, known_hashes(api, header))
-        return CallSetup(view, context, backend.limits.gas_cap)
-
-    cached = api.brief.block_context(header, view, make)
-    if request.to in cached.setup.context.spec.precompiles:
-        raise GasFloorReached
-    check_chain(request, chain.chain_id)
-    is_free = not (request.fee_cap or request.max_priority_fee_per_gas)
-    try:
-        outcome = api.brief.run(request) if is_free else None
-        if outcome is None:
-            setup = cached.free if is_free else cached.setup
-            context = replace(setup.context, vm=BriefMachine(backend.vm, api.brief.gas_max))
-            outcome = call(request, replace(setup, context=context)).outcome
-        return to_data(successful_output(outcome))
-    except InvalidTransaction as error:
-        raise _refused_call(error, request, backend.limits.gas_cap) from error
+async def _in_lane(api: Api, function: Callable[..., T], request: CallRequest, block: CallBlock) -> T:
+    return await api.lane.run(_run, request, block.setup, function, block, api.lane_tables, api.lane.deadline())
 
 
-async def _call_in_lane(api: Api, request: CallRequest, setup: CallSetup) -> str:
-    return _output(await api.lane.run(run_call, call, request, setup))
-
-
-def _output(result: CallResult) -> str:
-    return to_data(successful_output(result.outcome))
+def _long_call(request: CallRequest, block: CallBlock, tables: CallTables, deadline: Deadline) -> str:
+    deadline.check()
+    outcome = tables.call(request, block, block.setup.gas_cap)
+    if outcome is None:
+        outcome = call(request, _timed(block, deadline)).outcome
+    return to_data(successful_output(outcome))
 
 
 @method("eth_estimateGas")
@@ -200,31 +148,32 @@ def eth_estimate_gas(
     So the estimate works for a contract whose deployment is still in the pool (as in anvil and hardhat; geth's default
     is latest).
     """
-    setup = call_setup(api, block, state, changes)
-    gas = brief_estimate(api, request, setup)
-    return _estimate_in_lane(api, request, setup) if gas is None else to_quantity(gas)
+    found = api.call_blocks.get(block, state, changes)
+    gas = brief_estimate(api, request, found)
+    return _estimate_in_lane(api, request, found) if gas is None else to_quantity(gas)
 
 
-async def _estimate_in_lane(api: Api, request: CallRequest, setup: CallSetup) -> str:
-    return to_quantity(await long_estimate(api, request, setup))
+async def _estimate_in_lane(api: Api, request: CallRequest, block: CallBlock) -> str:
+    return to_quantity(await long_estimate(api, request, block))
 
 
-async def long_estimate(api: Api, request: CallRequest, setup: CallSetup) -> int:
+async def long_estimate(api: Api, request: CallRequest, block: CallBlock) -> int:
     """The gas limit that a transaction needs, computed in the worker thread. Raises RpcError."""
-    gas: int = await api.lane.run(run_call, estimate_gas, request, setup)
-    return gas
+    return await _in_lane(api, _estimate, request, block)
 
 
-def brief_estimate(api: Api, request: CallRequest, setup: CallSetup) -> int | None:
-    """The same, computed on the event loop. None if that would take too long."""
+def _estimate(request: CallRequest, block: CallBlock, tables: CallTables, deadline: Deadline) -> int:
+    gas = tables.estimate(request, block, block.setup.gas_cap, deadline.check)
+    return estimate_gas(request, _timed(block, deadline)) if gas is None else gas
+
+
+def brief_estimate(api: Api, request: CallRequest, block: CallBlock) -> int | None:
+    """As ``long_estimate``, on the event loop. None if that would take too long."""
     brief = api.brief
     if not (brief.may_estimate and brief.may_begin(request, may_create=True)):
         return None
     try:
-        gas: int | None = run_call(
-            lambda request, setup: brief.estimate(request, setup, api.backend.vm), request, setup
-        )
-        return gas
+        return _run(request, block.setup, brief.estimate, block)
     except GasFloorReached:
         if api.backend.chain.pinned is None:  # else it may only have lacked a fact of the pinned block
             brief.was_long(request)

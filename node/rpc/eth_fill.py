@@ -9,7 +9,7 @@ from evmesh.node.primitives.hexadecimal import to_data, to_quantity
 from evmesh.node.rpc import encoding
 from evmesh.node.rpc.api import Api
 from evmesh.node.rpc.errors import refused
-from evmesh.node.rpc.eth_calls import brief_estimate, call_setup, check_chain, long_estimate
+from evmesh.node.rpc.eth_calls import brief_estimate, check_chain, long_estimate
 from evmesh.node.rpc.methods import Json, method
 from evmesh.node.rpc.parameters import Tag
 from evmesh.node.rpc.transaction_request import TransactionArgument
@@ -21,9 +21,9 @@ async def gas_on_pending(api: Api, request: CallRequest) -> int:
     outdated = api.pending.prepare([Tag.PENDING])
     if outdated is not None:
         await outdated
-    setup = call_setup(api, Tag.PENDING)
-    gas = brief_estimate(api, request, setup)
-    return await long_estimate(api, request, setup) if gas is None else gas
+    block = api.call_blocks.get(Tag.PENDING)
+    gas = brief_estimate(api, request, block)
+    return await long_estimate(api, request, block) if gas is None else gas
 
 
 async def filled_transaction(api: Api, request: CallRequest) -> Transaction:

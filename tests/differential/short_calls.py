@@ -39,7 +39,7 @@ from tests.differential.native_answers import machine
 from tests.differential.node_answers import header_of, signed, spec_of
 
 ESTIMATES = 0.2
-GAS_MAX = (1, 100, 1_000, 3_000, 10_000, 40_000, 1_000_000)
+GAS_MAX = (1, 100, 1_000, 3_000, 10_000, 40_000, 1_000_000, 50_000_000)
 
 
 def _answer(run: object) -> Outcome | int | str | None:
@@ -77,6 +77,7 @@ def differences(case: Case) -> tuple[list[str], int]:
                     sender=tx.sender,
                     to=tx.to,
                     gas=chance.choice((None, tx.gas_limit)),
+                    gas_price=chance.choice((None, 7)),
                     value=tx.value,
                     data=tx.data,
                     access_list=tx.access_list,

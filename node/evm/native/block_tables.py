@@ -11,9 +11,11 @@ from typing import Final
 
 from evmesh.node.evm.machine import BlockTables, TransactionResult, block_gas
 from evmesh.node.evm.message import BlockEnvironment
+from evmesh.node.evm.native.arena import KEPT_BYTES, get
 from evmesh.node.evm.native.bridge import Bridge, Content
 from evmesh.node.evm.native.endings import outcome_of
 from evmesh.node.evm.native.object_functions import RunOrder
+from evmesh.node.evm.native.rules import GAS_MAX
 from evmesh.node.evm.native.runtime import records
 from evmesh.node.evm.outcome import Outcome
 from evmesh.node.evm.spec import Spec
@@ -29,6 +31,7 @@ TABLE_GAS: Final = 2**24
 """Transactions with more gas could fill the journal, which has the changes of earlier transactions."""
 ACCOUNTS_READ: Final = 256
 SLOTS_READ: Final = 4_096
+CODES_READ: Final = 4_096
 _NOT_HERE: Final = (BLOB, SET_CODE, UNSIGNED)
 
 
@@ -80,8 +83,9 @@ class NativeTables(BlockTables):
         if spec.execution_gas_max is not None:  # EIP-8037
             state_gas = max(0, gas_limit - spec.execution_gas_max)
             gas -= state_gas
-        used_max = call_gas or gas
-        if target is None or tx.type in _NOT_HERE or used_max > TABLE_GAS or target in self._precompiles:
+        used_max = min(call_gas, gas) if call_gas else gas
+        has_too_much_gas = gas_limit >= GAS_MAX if call_gas else gas > TABLE_GAS
+        if target is None or tx.type in _NOT_HERE or has_too_much_gas or target in self._precompiles:
             return None
         bridge = self._bridge
         results = self._run_order(
@@ -107,6 +111,8 @@ class NativeTables(BlockTables):
             False,
             used_max > SHORT_GAS,
         )
+        if results is None and used_max > MUCH_GAS:
+            bridge.arena.shrink_transaction()
         if bridge.interrupt is not None:
             raise bridge.interrupt
         if results is None:
@@ -139,9 +145,15 @@ class NativeTables(BlockTables):
 
     @property
     def is_large(self) -> bool:
-        """Whether the tables have more than ACCOUNTS_READ accounts or SLOTS_READ slots."""
-        counters = self._bridge.arena.counters()
-        return counters.accounts_count > ACCOUNTS_READ or counters.slots_count > SLOTS_READ
+        """Whether the tables have many accounts or slots, or much code. Reverted calls leave their code behind."""
+        arena = self._bridge.arena
+        counters = arena.counters()
+        return (
+            counters.accounts_count > ACCOUNTS_READ
+            or counters.slots_count > SLOTS_READ
+            or len(self._bridge.kept) > CODES_READ
+            or get(arena.run, records.Run, "deployed_length") > KEPT_BYTES
+        )
 
     def settle(self) -> None:
         """Write all changes to the host and release the tables."""

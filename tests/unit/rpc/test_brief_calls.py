@@ -17,6 +17,7 @@ from evmesh.node.rpc.call_parameters import call_request
 from evmesh.node.rpc.eth_calls import eth_call
 from evmesh.node.state.pinned import NotHere
 from evmesh.node.state.view import TrieView
+from evmesh.node.trie.nodes import MissingNode
 from tests.unit.evm.conftest import native_machine as native_machine
 
 CODES = {
@@ -49,6 +50,7 @@ async def brief(rpc: Any, request: pytest.FixtureRequest, monkeypatch: pytest.Mo
         monkeypatch.setattr(rpc, "Interpreter", lambda: vm)
     state = {"0x" + key * 20: {"code": "0x" + code, "balance": "0x0"} for key, code in CODES.items()}
     state["0x" + "c1" * 20] = {"balance": hex(10**18)}
+    state["0x" + "c2" * 20] = state["0x" + "b7" * 20] | {"storage": {"0x00": "0x07"}}
     plain = rpc.genesis_json
     rpc.genesis_json = lambda **config: (made := plain(**config)) | {"alloc": made["alloc"] | state}
     devnet = rpc.make_devnet()
@@ -249,3 +251,15 @@ def test_together_they_leave_time_for_others() -> None:
         calls.was_long(call_request({"to": "0x" + number.to_bytes(20, "big").hex()}))
     assert len(calls._long) == LONG_KEPT
     assert brief_calls.SHARE < 1
+
+
+@pytest.mark.parametrize("read", ["code", "slot", "account"])
+async def test_a_failed_read_of_the_state_does_not_change_later_calls(brief, monkeypatch, read):
+    def missing(*_):
+        raise MissingNode(bytes(32))
+
+    call = {"to": "0x" + "c2" * 20}
+    with monkeypatch.context() as patched:
+        patched.setattr(TrieView, read, missing)
+        assert "missing trie node" in (await brief.error("eth_call", call))["message"]
+    assert int(await brief.ask("eth_call", call), 16) == 7

@@ -264,6 +264,7 @@ def run_transaction(run: Run, frame: Frame, order: Order, data: ptr) -> None:
             order.status = frame.status
             if order.call_gas == 0:
                 return
+    run.logs_count = 0  # nobody reads a call's logs, and making objects of them would hold Python's lock
     roll_back(run, u64(0))
 
 

@@ -1,0 +1,87 @@
+"""The state and the block context in which a call runs, with the client's overrides."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+
+from evmesh.node.chain.chain import Chain
+from evmesh.node.evm.spec import Spec
+from evmesh.node.execution.calls import (
+    CallSetup,
+)
+from evmesh.node.execution.context import execution_context
+from evmesh.node.execution.overrides import BlockOverrides, OverrideError, with_moved_precompiles
+from evmesh.node.primitives.frozen import frozen
+from evmesh.node.primitives.scalars import ZERO_HASH, Hash32
+from evmesh.node.rpc.backend import Backend
+from evmesh.node.rpc.block_lookup import BlockLookup
+from evmesh.node.rpc.call_parameters import StateOverrides
+from evmesh.node.rpc.errors import refused
+from evmesh.node.rpc.parameters import BlockId
+from evmesh.node.state.overrides import overridden
+from evmesh.node.types.blocks import Header
+
+
+@frozen
+class CallBlock:
+    """The block on which a call runs. With overrides, no other call has the same setup."""
+
+    header: Header
+    setup: CallSetup
+    has_overrides: bool
+
+
+class CallBlocks:
+    """Keeps the last block without overrides, because most calls read the same one."""
+
+    def __init__(self, backend: Backend, blocks: BlockLookup) -> None:
+        self._backend = backend
+        self._blocks = blocks
+        self._last: CallBlock | None = None
+
+    def get(
+        self, block: BlockId, state: StateOverrides | None = None, changes: BlockOverrides | None = None
+    ) -> CallBlock:
+        """The block for a call. Raises RpcError."""
+        header, view = self._blocks.state(block)
+        has_overrides = state is not None or changes is not None
+        last = None if has_overrides else self._last
+        # the header of an empty pending block is a new object each time
+        if last is not None and last.setup.view is view and (last.header is header or last.header == header):
+            return last
+        backend, chain = self._backend, self._backend.chain
+        spec = _rules(chain, header, state, changes)
+        context = execution_context(header, spec, backend.vm, chain.chain_id, _known_hashes(chain, header))
+        if changes is not None:
+            context = replace(context, block=changes.applied_to(context.block))
+        if state is not None:
+            view = overridden(view, state.accounts)
+        found = CallBlock(header, CallSetup(view, context, backend.limits.gas_cap), has_overrides)
+        if not has_overrides:
+            self._last = found
+        return found
+
+
+def _rules(chain: Chain, header: Header, state: StateOverrides | None, changes: BlockOverrides | None) -> Spec:
+    """The fork's rules for the block, with overridden number and time, and moved precompiles. Raises RpcError."""
+    if changes is not None and (changes.number is not None or changes.time is not None):
+        header = replace(
+            header,
+            number=header.number if changes.number is None else changes.number,
+            timestamp=header.timestamp if changes.time is None else changes.time,
+        )
+    spec = chain.spec_for(header)
+    if state is None:
+        return spec
+    try:
+        return with_moved_precompiles(spec, state.moves)
+    except OverrideError as error:
+        raise refused(str(error)) from None
+
+
+def _known_hashes(chain: Chain, header: Header) -> Callable[[int], Hash32]:
+    """A function for BLOCKHASH in this block. It returns 0 for blocks that only exist through an overridden number."""
+    parent = chain.header_by_hash(header.parent_hash) or header
+    block_hash = chain.block_hashes(parent)
+    return lambda number: block_hash(number) if number <= parent.number else ZERO_HASH
