@@ -23,8 +23,8 @@ ADDRESS = Address(b"\x70" * 20)
 CHANGED = 1_000
 
 
-def measure(slots: int, rounds: int) -> dict[str, float | int]:
-    """An account with so many slots, 1,000 of them changed again and again."""
+def measure(slots: int, rounds: int, cleared: int = 0) -> dict[str, float | int]:
+    """An account with so many slots, 1,000 of them changed again and again. ``cleared`` of the changes write 0."""
     chance = random.Random(slots)
     state = state_from_alloc({ADDRESS: GenesisAccount(nonce=1, storage=dict.fromkeys(range(slots), 1))})
     stored: dict[Hash32, bytes] = dict(state.nodes)
@@ -33,7 +33,7 @@ def measure(slots: int, rounds: int) -> dict[str, float | int]:
     code_hash = Hash32(bytes.fromhex("c5d2460186f7233c927e7db2dcc703c0e500b653ca82273b7bfad8045d85a470"))
     taken, made = [], []
     for number in range(rounds):
-        values = {chance.randrange(slots): 2 + number for _ in range(CHANGED)}
+        values = {chance.randrange(slots): 0 if index < cleared else 2 + number for index in range(CHANGED)}
         diff = StateDiff({ADDRESS: AccountChange(nonce=1, balance=0, code_hash=code_hash, slots=values)})
         began = time.thread_time()
         result = commit(root, diff, nodes)
@@ -54,9 +54,11 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.state_root", description=__doc__)
     parser.add_argument("--slots", type=int, nargs="+", default=[10_000, 100_000, 1_000_000])
     parser.add_argument("--rounds", type=int, default=7)
+    parser.add_argument("--cleared", type=int, default=0, help="how many of the changes write 0")
     given = parser.parse_args()
     load_machine()  # brings the compiled functions for tries
-    print(json.dumps({"changed": CHANGED, "rows": [measure(slots, given.rounds) for slots in given.slots]}, indent=1))
+    rows = [measure(slots, given.rounds, given.cleared) for slots in given.slots]
+    print(json.dumps({"changed": CHANGED, "rows": rows}, indent=1))
     return 0
 
 

@@ -1,7 +1,7 @@
 """Changes Merkle-Patricia tries (Yellow Paper, appendix D) whose keys have 32 bytes.
 
 ``node/trie/batch_update.py`` has the same in Python, and does for this module what is rare in the large tries of the
-state: to split extensions, and to change branches that could lose all children but one.
+state: to split extensions, to make nodes inside others, and to remove branches, except those with just two leaves.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ from evmesh.node.evm.native.runtime.trie_nodes import (
 
 DONE: Final = 0
 REFUSED: Final = 1
-"""Python has to make all changes: a node is missing, or is so short that its parent contains it."""
+"""Python has to make the changes of the branch above: a node is missing, or is so short that its parent contains it."""
 FAILED: Final = 2
 """A function of Python has raised an error."""
 
@@ -96,6 +96,29 @@ def value_at(update: Update, index: u64) -> ptr:
     return load_pointer(load_pointer(update.pairs, index << 3), Python(update.python).tuple_items + 8)
 
 
+@inline
+def is_branch(node: ptr) -> bool:
+    """Whether the node has more than two items."""
+    item: ptr = node + head_bytes(node)
+    second: ptr = item + item_bytes(item)
+    return second + item_bytes(second) != node + item_bytes(node)
+
+
+@inline
+def is_leaf(node: ptr) -> bool:
+    """Whether a node with two items is a leaf, not an extension."""
+    item: ptr = node + head_bytes(node)
+    return load8(item + string_head(item)) & 0x20 != 0
+
+
+@inline
+def end_of_nibble(update: Update, depth: u64, nibble: u64, first: u64, end: u64) -> u64:
+    """The first change from ``first`` on whose key has another nibble at ``depth``, or ``end``."""
+    while first < end and nibble_of(key_at(update, first), depth) == nibble:
+        first = first + 1
+    return first
+
+
 def change_node(update: Update, depth: u64, first: u64, end: u64, reference: ptr) -> u64:
     """Make the changes from ``first`` to ``end`` below a node. ``reference`` has the old reference, then the new one.
 
@@ -108,12 +131,12 @@ def change_node(update: Update, depth: u64, first: u64, end: u64, reference: ptr
         ask(Python(update.python).release, holder)
         return u64(REFUSED)
     node: ptr = holder + BYTES
-    item: ptr = node + head_bytes(node)
-    second: ptr = item + item_bytes(item)
     status: u64 = 0
-    if second + item_bytes(second) != node + load64(holder, COUNT):
+    if is_branch(node):
         status = change_branch(update, node, depth, first, end, reference)
-    elif load8(item + string_head(item)) & 0x20 != 0:
+        if status == REFUSED:
+            status = change_in_python(update, reference, REFERENCE_BYTES, depth, first, end, reference)
+    elif is_leaf(node):
         status = change_leaf(update, node, depth, first, end, reference)
     else:
         status = change_extension(update, node, depth, first, end, reference)
@@ -143,7 +166,7 @@ def change_extension(update: Update, node: ptr, depth: u64, first: u64, end: u64
 
 
 class Leaf(Struct):
-    """A leaf that gets siblings."""
+    """A leaf that moves, because it gets siblings or loses its last one."""
 
     key: ptr
     """Null for none."""
@@ -160,14 +183,20 @@ def change_leaf(update: Update, node: ptr, depth: u64, first: u64, end: u64, ref
         return change_in_python(update, reference, REFERENCE_BYTES, depth, first, end, reference)
     key: ptr = scratch(32)
     copy_bytes(key, key_at(update, first), 32)
+    leaf = Leaf(scratch(16))
+    read_leaf(node, key, depth, leaf)
+    return grow(update, depth, first, end, leaf, reference)
+
+
+def read_leaf(node: ptr, key: ptr, depth: u64, leaf: Leaf) -> None:
+    """Fill ``leaf``. ``key`` has the first ``depth`` nibbles, and gets the others."""
+    item: ptr = node + head_bytes(node)
     rest: u64 = depth + 1 >> 1
     if depth & 1 != 0:
         store8(key, depth >> 1, load8(key, depth >> 1) & 0xF0 | load8(item + string_head(item)) & 15)
     copy_bytes(key + rest, item + string_head(item) + 1, 32 - rest)
-    leaf = Leaf(scratch(16))
     leaf.key = key
     leaf.item = item + item_bytes(item)
-    return grow(update, depth, first, end, leaf, reference)
 
 
 def grow(update: Update, depth: u64, first: u64, end: u64, leaf: Leaf, reference: ptr) -> u64:
@@ -197,9 +226,7 @@ def grow(update: Update, depth: u64, first: u64, end: u64, leaf: Leaf, reference
     nobody.key = ptr(0)
     nibble: u64 = 0
     while nibble < 16:
-        last: u64 = first
-        while last < end and nibble_of(key_at(update, last), split) == nibble:
-            last = last + 1
+        last: u64 = end_of_nibble(update, split, nibble, first, end)
         store8(target, 0, 0x80)
         status: u64 = 0
         if not is_null(leaf.key) and nibble_of(leaf.key, split) == nibble:
@@ -233,13 +260,17 @@ class Child(Struct):
 
 REFERENCE_AT: Final = 16
 CHILD_BYTES: Final = REFERENCE_AT + 40
+SEVERAL: Final = 16
 
 
 def change_branch(update: Update, node: ptr, depth: u64, first: u64, end: u64, reference: ptr) -> u64:
     """Make changes below a branch. Parameters as for ``change_node``."""
     size: u64 = item_bytes(node)
-    if may_merge(update, node, depth, first, end):
-        return change_in_python(update, reference, REFERENCE_BYTES, depth, first, end, reference)
+    is_single: bool = end - first == 1
+    if not is_single and deletions_in(update, first, end) != 0:
+        verdict: u64 = keeps_children(update, node, depth, first, end, 2)
+        if verdict != DONE:
+            return verdict
     children: ptr = scratch(16 * CHILD_BYTES)
     changed: ptr = children
     item: ptr = node + head_bytes(node)
@@ -250,9 +281,7 @@ def change_branch(update: Update, node: ptr, depth: u64, first: u64, end: u64, r
         while index < nibble:
             item = item + item_bytes(item)
             index = index + 1
-        last: u64 = first + 1
-        while last < end and nibble_of(key_at(update, last), depth) == nibble:
-            last = last + 1
+        last: u64 = end_of_nibble(update, depth, nibble, first + 1, end)
         length: u64 = item_bytes(item)
         child = Child(changed)
         child.start = item - node
@@ -273,6 +302,10 @@ def change_branch(update: Update, node: ptr, depth: u64, first: u64, end: u64, r
             status = change_in_python(update, item, length, depth + 1, first, last, below)
         if status != DONE:
             return status
+        if is_single and length != 1 and load8(below) == 0x80:
+            sibling: u64 = only_sibling(node, nibble)
+            if sibling != SEVERAL:
+                return lift_leaf(update, node, depth, key_at(update, first), sibling, reference)
         payload = payload + item_bytes(below) - length
         changed = changed + CHILD_BYTES
         first = last
@@ -303,20 +336,72 @@ def deletions_in(update: Update, first: u64, end: u64) -> u64:
     return deletions
 
 
-def may_merge(update: Update, node: ptr, depth: u64, first: u64, end: u64) -> bool:
-    """Whether a branch could lose all children but one, so that this one takes its place."""
-    deletions: u64 = deletions_in(update, first, end)
-    if likely(deletions == 0):
-        return False
+def keeps_children(update: Update, node: ptr, depth: u64, first: u64, end: u64, wanted: u64) -> u64:
+    """DONE if a branch surely has at least ``wanted`` children after the changes, else REFUSED or FAILED."""
+    python = Python(update.python)
     item: ptr = node + head_bytes(node)
+    nibble: u64 = 0
+    while nibble < 16:
+        last: u64 = end_of_nibble(update, depth, nibble, first, end)
+        status: u64 = REFUSED
+        if deletions_in(update, first, last) < last - first or (last == first and load8(item) != 0x80):
+            status = u64(DONE)
+        elif last - first > 1 and load8(item) == 0xA0:
+            holder: ptr = node_of(Nodes(ptr(update)), item + 1)
+            if is_null(holder):
+                return u64(FAILED)
+            if holder != python.none and is_branch(holder + BYTES):
+                status = keeps_children(update, holder + BYTES, depth + 1, first, last, 1)
+            ask(python.release, holder)
+        if status == DONE:
+            wanted = wanted - 1
+        if status == FAILED or wanted == 0:
+            return status
+        item = item + item_bytes(item)
+        first = last
+        nibble = nibble + 1
+    return u64(REFUSED)
+
+
+def only_sibling(node: ptr, nibble: u64) -> u64:
+    """The nibble of a branch's only child besides this one, or SEVERAL."""
+    item: ptr = node + head_bytes(node)
+    found: u64 = SEVERAL
     index: u64 = 0
-    children: u64 = 0
     while index < 16:
-        if load8(item) != 0x80:
-            children = children + 1
+        if index != nibble and load8(item) != 0x80:
+            if found != SEVERAL:
+                return u64(SEVERAL)
+            found = index
         item = item + item_bytes(item)
         index = index + 1
-    return children < deletions + 2
+    return found
+
+
+def lift_leaf(update: Update, node: ptr, depth: u64, deleted: ptr, nibble: u64, reference: ptr) -> u64:
+    """Replace a branch by its last child, the one at ``nibble``, if that is a leaf. ``deleted``: its sibling's key."""
+    python = Python(update.python)
+    item: ptr = node + head_bytes(node)
+    index: u64 = 0
+    while index < nibble:
+        item = item + item_bytes(item)
+        index = index + 1
+    if load8(item) != 0xA0:
+        return u64(REFUSED)
+    holder: ptr = node_of(Nodes(ptr(update)), item + 1)
+    if is_null(holder):
+        return u64(FAILED)
+    status: u64 = REFUSED
+    if holder != python.none and not is_branch(holder + BYTES) and is_leaf(holder + BYTES):
+        key: ptr = scratch(32)
+        copy_bytes(key, deleted, 32)
+        pair: u64 = nibble << 4 if depth & 1 == 0 else u64(load8(key, depth >> 1)) & 0xF0 | nibble
+        store8(key, depth >> 1, u8(pair))
+        leaf = Leaf(scratch(16))
+        read_leaf(holder + BYTES, key, depth + 1, leaf)
+        status = grow(update, depth, 0, 0, leaf, reference)
+    ask(python.release, holder)
+    return status
 
 
 def write_leaf(update: Update, depth: u64, index: u64, reference: ptr) -> u64:

@@ -14,7 +14,7 @@ from evmesh.node.crypto.hashes import EMPTY_TRIE_ROOT, keccak256
 from evmesh.node.evm.native import object_file, object_functions
 from evmesh.node.evm.native.machine import load_machine
 from evmesh.node.primitives.scalars import Hash32
-from evmesh.node.trie import compiled
+from evmesh.node.trie import batch_update, compiled
 from evmesh.node.trie.batch_update import update
 from evmesh.node.trie.node_cache import NodeCache
 from evmesh.node.trie.nodes import MissingNode
@@ -55,7 +55,7 @@ def crowded(chance: random.Random) -> bytes:
     return bytes(shared) + bytes(chance.choice((0, 1, 16, 17)) for _ in range(32 - shared))
 
 
-@pytest.mark.parametrize("deleting", [0, 0.1, 0.8])
+@pytest.mark.parametrize("deleting", [0, 0.1, 0.8, 1])
 @pytest.mark.parametrize("key", [hashed, crowded])
 @pytest.mark.parametrize("seed", range(20))
 def test_the_compiled_functions_do_what_python_does(
@@ -86,6 +86,55 @@ def test_the_compiled_functions_do_what_python_does(
         picked = [chance.choice(known) if chance.random() < 0.5 else key(chance) for _ in range(chance.choice((1, 60)))]
         changes = {name: b"" if chance.random() < deleting else value() for name in picked}
         changes[known[0]] = content.get(known[0], b"")
+
+
+def changes_in_python(monkeypatch, content, changes):
+    """How many of the changes the compiled function leaves to Python. Both must give the same result."""
+    choose(native=False)
+    root, stored = update(EMPTY_TRIE_ROOT, {}.get, content.items())
+    expected = update(root, stored.get, changes.items())
+    choose(native=True)
+    left, batch = set(), batch_update._Batch
+    monkeypatch.setattr(batch_update, "_Batch", lambda *given: left.update(given[1]) or batch(*given))
+    assert update(root, stored.get, changes.items()) == expected
+    return len(left)
+
+
+KEYS = [keccak256(number.to_bytes(2)) for number in range(5_000)]
+
+
+@pytest.mark.parametrize("deletions", [20, 300])
+def test_most_deletions_are_compiled_code(monkeypatch, deletions):
+    changes = dict.fromkeys(KEYS[:300], b"\2") | dict.fromkeys(KEYS[:deletions], b"")
+    assert changes_in_python(monkeypatch, dict.fromkeys(KEYS, b"\1"), changes) <= deletions // 5
+
+
+@pytest.mark.parametrize("is_new", [True, False])
+def test_a_node_inside_its_parent_leaves_only_nearby_changes_to_python(monkeypatch, is_new):
+    near = KEYS[-1][:5] + bytes(27)
+    content = dict.fromkeys(KEYS if is_new else [*KEYS, near], b"\1")
+    assert 1 <= changes_in_python(monkeypatch, content, dict.fromkeys([*KEYS[:300], near], b"\2")) <= 10
+
+
+@pytest.mark.parametrize("error", [MissingNode, OSError])
+@pytest.mark.parametrize("deletions", [3, 150])
+def test_each_read_of_a_deletion_can_fail(error, deletions):
+    choose(native=True)
+    root, stored = update(EMPTY_TRIE_ROOT, {}.get, [(key, b"value") for key in KEYS[:200]])
+    changes, read = [(key, b"") for key in KEYS[:deletions]], set()
+    update(root, lambda name: read.add(name) or stored[name], changes)
+    references = list(map(sys.getrefcount, stored.values()))
+    for lost in read:
+
+        def source(name, lost=lost):
+            if name == lost and error is OSError:
+                raise OSError
+            return None if name == lost else stored[name]
+
+        with pytest.raises(error):
+            update(root, source, changes)
+    gc.collect()
+    assert list(map(sys.getrefcount, stored.values())) == references
 
 
 def test_a_missing_node_is_named_and_nothing_is_left_in_memory() -> None:
