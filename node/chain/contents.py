@@ -94,9 +94,17 @@ class Contents:
         """For each receipt the number of logs in the earlier ones."""
         return self._before[1]
 
-    def may_have(self, groups: Iterable[Sequence[bytes]]) -> Iterable[int]:
+    def may_have(self, groups: Sequence[Sequence[bytes]]) -> Iterable[int]:
         """The indexes of the receipts that may have an address or topic of each group. Callers must check the logs."""
-        return range(len(self.receipts))
+        if not groups or len(self.receipts) == 1:
+            return range(len(self.receipts))
+        first = frozenset(groups[0])
+        return {
+            index: None
+            for index, receipt in enumerate(self.receipts)
+            for log in receipt.logs
+            if log.address in first or not first.isdisjoint(log.topics)
+        }
 
     @cached_property
     def _before(self) -> tuple[list[int], list[int]]:
@@ -150,7 +158,7 @@ class PackedContents(Contents):
         """For each receipt the number of logs in the earlier ones. Without offsets this decodes all receipts."""
         return self._before[1] if self._offsets is None else logs_before_each(self._offsets)
 
-    def may_have(self, groups: Iterable[Sequence[bytes]]) -> Iterable[int]:
+    def may_have(self, groups: Sequence[Sequence[bytes]]) -> Iterable[int]:
         """The indexes of the receipts that have the bytes of an address or topic of each group."""
         return receipts_with(self._receipts, groups)
 
