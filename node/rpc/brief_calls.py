@@ -132,13 +132,14 @@ class BriefCalls:
 
     def call(self, request: CallRequest, block: CallBlock) -> Outcome:
         """Execute a call. Raises GasFloorReached if it is too long, or InvalidTransaction."""
-        setup = block.setup
+        setup, vm = block.setup, block.setup.context.vm
         if request.to in setup.context.spec.precompiles:
             raise GasFloorReached
         outcome = self._tables.call(request, block, self.gas_max)
-        if outcome is None:
-            outcome = call(request, setup.on_machine(BriefMachine(setup.context.vm, self.gas_max))).outcome
-        return outcome
+        if outcome is not None:
+            return outcome
+        limited = ShortMessages(vm, self.gas_max) if isinstance(vm, MessageMachine) else BriefMachine(vm, self.gas_max)
+        return call(request, setup.on_machine(limited)).outcome
 
     def estimate(self, request: CallRequest, block: CallBlock) -> int | None:
         """As ``estimate_gas``, in compiled code. None if the machine has none.

@@ -208,6 +208,7 @@ async def test_the_native_machine_needs_no_other_for_short_calls(
     monkeypatch.setattr(BriefMachine, "run_frame", lambda *_: frames.append(1))
     for target in ("0x" + "a1" * 20, "0x" + "a7" * 20, "0x" + "b8" * 20, "0x" + rpc.EMITTER.hex()):
         await brief.ask("eth_call", {"to": target})
+    await brief.dispatcher.call(body("0x" + "a5" * 20))  # nor to find out that a call is long
     assert not frames
 
 
