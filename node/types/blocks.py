@@ -39,11 +39,9 @@ class Form(Enum):
     GAS = ("number", 64)
     WEI = ("number", 256)
 
-    @property
-    def is_number(self) -> bool:
+    def __init__(self, kind: str, _size: int | None) -> None:
+        self.is_number = kind == "number"
         """Whether the field is a number; otherwise it is bytes."""
-        kind, _ = self.value
-        return bool(kind == "number")
 
 
 @frozen

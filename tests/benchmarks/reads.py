@@ -129,6 +129,7 @@ def _quiet_chain(server: Server) -> Questions:
     for _ in range(SPREAD):
         server.mine(token, [0])
         server.ask("anvil_mine", hex(BLOCKS // SPREAD - 1))
+    empty = server.ask("eth_blockNumber")
     full = server.mine(token, [0] * TOGETHER)
     assert len(server.ask("eth_getBlockByNumber", full, True)["transactions"]) == TOGETHER
     server.ask("anvil_setCode", READER, READER_CODE)
@@ -143,6 +144,8 @@ def _quiet_chain(server: Server) -> Questions:
         "eth_estimateGas of 200 slots": server.checked("eth_estimateGas", {"to": READER}),
         "eth_getLogs": server.search(token, first, 1 + SPREAD + TOGETHER),
         "eth_getBlockByNumber": server.checked("eth_getBlockByNumber", full, True),
+        "eth_getBlockByNumber, empty": server.checked("eth_getBlockByNumber", empty, True),
+        "eth_getLogs, an empty block": server.checked("eth_getLogs", {"fromBlock": empty, "toBlock": empty}),
     }
 
 
