@@ -24,6 +24,7 @@ CACHED_BY_SEARCH_MAX: Final = 1_536
 """A search adds blocks to the cache up to this weight, in transfers. With more they would displace each other."""
 
 Groups = list[tuple[bytes, ...]]
+"""Addresses and topics. A matching log has one entry of each group."""
 
 
 @frozen
@@ -37,7 +38,7 @@ class LogFilter:
     topics: tuple[tuple[bytes, ...], ...] = ()
 
     def groups(self) -> Groups:
-        """A matching log has one entry of each group. The arguments of an event come first: they exclude the most."""
+        """The filter's groups. Those for an event's arguments come first, because they exclude the most logs."""
         return [group for group in (*self.topics[1:], self.addresses, *self.topics[:1]) if group]
 
     def bits(self) -> tuple[tuple[int, ...], ...]:
@@ -49,7 +50,7 @@ class LogFilter:
         address, topics, _ = log
         if (self.addresses and address not in self.addresses) or len(self.topics) > len(topics):
             return False
-        for position, wanted in enumerate(self.topics):  # noqa: SIM110 - all() takes three times as long
+        for position, wanted in enumerate(self.topics):  # noqa: SIM110 - a loop is quicker than all()
             if wanted and topics[position] not in wanted:
                 return False
         return True
@@ -88,7 +89,7 @@ def _from_contents(contents: Contents, wanted: LogFilter, groups: Groups) -> lis
 
 
 def _from_database(database: Database, block: BlockSummary, wanted: LogFilter, groups: Groups) -> list[FoundLog]:
-    """The same from the stored bytes, of which it decodes only what may match. Empty for a deleted block."""
+    """A block's matching logs, read without the cache. Empty if the block was deleted meanwhile."""
     receipts = split_own_receipts(database.get(schema.receipts(block.hash)) or rlp.EMPTY_LIST)
     indexes = receipts_with(receipts, groups)
     body = database.get(schema.body(block.hash)) if indexes else None

@@ -7,9 +7,7 @@ from dataclasses import replace
 
 from evmesh.node.chain.chain import Chain
 from evmesh.node.evm.spec import Spec
-from evmesh.node.execution.calls import (
-    CallSetup,
-)
+from evmesh.node.execution.calls import CallSetup
 from evmesh.node.execution.context import execution_context
 from evmesh.node.execution.overrides import BlockOverrides, OverrideError, with_moved_precompiles
 from evmesh.node.primitives.frozen import frozen

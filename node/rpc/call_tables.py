@@ -31,7 +31,7 @@ T = TypeVar("T")
 
 @frozen
 class _Opened:
-    """Tables have the block's base fee, which is 0 for free calls. So they serve either those or the others."""
+    """Open tables. Free calls read a base fee of 0, so they cannot share tables with calls that pay."""
 
     block: CallBlock
     is_free: bool
@@ -50,7 +50,7 @@ class CallTables:
         return self._run(short_call, request, block, gas_max)
 
     def estimate(self, request: CallRequest, block: CallBlock, gas_max: int, check: Callable[[], None]) -> int | None:
-        """The same for ``estimate_gas``. ``check`` runs before each execution, and stops the estimate by raising."""
+        """As ``estimate_gas``, or None as above. ``check`` runs before each execution, and may raise an error."""
         return self._run(_estimate, request, block, gas_max, check)
 
     def _run(self, function: Callable[..., T | None], request: CallRequest, block: CallBlock, *rest: Any) -> T | None:

@@ -1,7 +1,7 @@
 """Changes Merkle-Patricia tries (Yellow Paper, appendix D) whose keys have 32 bytes.
 
-``node/trie/batch_update.py`` has the same in Python, and does for this module what is rare in the large tries of the
-state: to split extensions, to make nodes inside others, and to remove branches, except those with just two leaves.
+``node/trie/batch_update.py`` has the same in Python. It also does what is rare in the large tries of the state: it
+splits extensions, makes nodes inside others, and removes branches with more than two leaves below them.
 """
 
 from __future__ import annotations
