@@ -22,7 +22,7 @@ SECTION_BLOCKS: Final = 1024
 BLOOMS_KEPT: Final = 24_576
 """7.5 MB. The cache is sure to keep only half of them, which is enough for a search over 10,000 blocks."""
 READ_AGAIN_MAX: Final = 16
-"""Fewer blocks are read again for each search. Keeping every new block would soon displace other sections."""
+"""A section is cached again once it has grown by so many blocks. Doing so for each block would displace others."""
 
 _SUMMARY: Final = Struct(">Q32sQ")
 _ROW_BYTES: Final = _SUMMARY.size + BLOOM_BYTES

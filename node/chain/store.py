@@ -49,7 +49,7 @@ def _weight_of_block(block: Block) -> int:
 
 
 def weight_of_contents(contents: Contents) -> int:
-    """What a block counts in the cache of contents: its transfers, and four for its header."""
+    """A block's size in the cache, in transfers. Its header counts as four."""
     return contents.weight + 4
 
 

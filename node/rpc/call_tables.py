@@ -50,7 +50,7 @@ class CallTables:
         return self._run(short_call, request, block, gas_max)
 
     def estimate(self, request: CallRequest, block: CallBlock, gas_max: int, check: Callable[[], None]) -> int | None:
-        """As ``estimate_gas``, or None as above. ``check`` runs before each execution, and may raise an error."""
+        """As ``estimate_gas``. None if the tables cannot finish an execution. Calls ``check`` before each one."""
         return self._run(_estimate, request, block, gas_max, check)
 
     def _run(self, function: Callable[..., T | None], request: CallRequest, block: CallBlock, *rest: Any) -> T | None:
