@@ -52,9 +52,11 @@ def by_command(programs: Path, *options: str) -> dict[str, Any]:
         environment = {**os.environ, "XDG_STATE_HOME": state}
         up = [programs / "evmesh", "up", "-d", "--port", "0", "--p2p-port", "0", *options]
         began, spent = time.perf_counter(), ended_cpu_seconds()
-        subprocess.run(up, env=environment, cwd=state, stdout=subprocess.DEVNULL, check=True)
-        ready, spent = time.perf_counter() - began, ended_cpu_seconds() - spent + running_cpu_seconds(state)
-        subprocess.run([programs / "evmesh", "down"], env=environment, cwd=state, stdout=subprocess.DEVNULL, check=True)
+        try:
+            subprocess.run(up, env=environment, cwd=state, stdout=subprocess.DEVNULL, check=True)
+            ready, spent = time.perf_counter() - began, ended_cpu_seconds() - spent + running_cpu_seconds(state)
+        finally:
+            subprocess.run([up[0], "down"], env=environment, cwd=state, stdout=subprocess.DEVNULL, check=False)
     return {"ready_s": round(ready, 2), "cpu_ms": round(1000 * spent)}
 
 
