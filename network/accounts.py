@@ -12,7 +12,7 @@ import re
 import secrets
 import unicodedata
 from dataclasses import field
-from importlib import resources
+from pathlib import Path
 from typing import Final
 
 from evmesh.network.failures import BadInput
@@ -90,20 +90,29 @@ def random_mnemonic(words: int = 12) -> str:
     entropy = secrets.token_bytes(4 * checksum_bits)
     checksum = hashlib.sha256(entropy).digest()[0] >> (8 - checksum_bits)
     number = int.from_bytes(entropy, "big") << checksum_bits | checksum
-    known = resources.files("evmesh.network").joinpath("bip39_english.txt").read_text("ascii").split()
+    known = Path(__file__).with_name("bip39_english.txt").read_text("ascii").split()
     return " ".join(known[number >> 11 * place & 2047] for place in reversed(range(words)))
 
 
-def seed_of(mnemonic: str, passphrase: str = "") -> bytes:
-    """The 64-byte seed of a mnemonic (BIP-39). Does not check the words or their checksum."""
+def words_of(mnemonic: str) -> list[str]:
+    """The words of a mnemonic (BIP-39). Checks neither their spelling nor their checksum. Raises BadInput."""
+    try:
+        mnemonic.encode()
+    except UnicodeEncodeError:
+        raise BadInput("the mnemonic is not UTF-8 text", "save it as UTF-8, or type it again") from None
     words = unicodedata.normalize("NFKD", mnemonic).split()
     if len(words) not in _WORD_COUNTS:
         raise BadInput(
             f"a mnemonic of {len(words)} words",
             f"BIP-39 mnemonics have {', '.join(map(str, _WORD_COUNTS[:-1]))} or {_WORD_COUNTS[-1]} words",
         )
+    return words
+
+
+def seed_of(mnemonic: str, passphrase: str = "") -> bytes:
+    """The 64-byte seed of a mnemonic (BIP-39). Raises BadInput."""
     salt = unicodedata.normalize("NFKD", "mnemonic" + passphrase)
-    return hashlib.pbkdf2_hmac("sha512", " ".join(words).encode(), salt.encode(), 2048)
+    return hashlib.pbkdf2_hmac("sha512", " ".join(words_of(mnemonic)).encode(), salt.encode(), 2048)
 
 
 def path_of(text: str) -> str:

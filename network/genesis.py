@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
-from importlib import resources
 from pathlib import Path
 from typing import Any, Final
 
@@ -25,6 +24,7 @@ BEACON_ROOTS: Final = "0x000F3df6D732807Ef1319fB7B8bB8522d0Beac02"
 FACTORY: Final = "0x4e59b44847b379578588920cA78FbF26c0B4956C"
 """The deterministic deployer. Of these contracts only this one is also used by other chains' transactions."""
 
+_CONTRACTS: Final = Path(__file__).with_name("contracts")
 _BLOCK_FORKS: Final = (
     "homesteadBlock eip150Block eip155Block eip158Block byzantiumBlock constantinopleBlock petersburgBlock "
     "istanbulBlock berlinBlock londonBlock mergeNetsplitBlock"
@@ -34,7 +34,7 @@ _BLOCK_FORKS: Final = (
 @lru_cache(maxsize=1)
 def system_contracts() -> dict[str, dict[str, Any]]:
     """System contracts that blocks call, and the deployer that tools expect (address -> account, with its name)."""
-    text = resources.files("evmesh.network.contracts").joinpath("predeployed.json").read_text("utf-8")
+    text = _CONTRACTS.joinpath("predeployed.json").read_text("utf-8")
     accounts: dict[str, dict[str, Any]] = json.loads(text)
     return accounts
 
@@ -50,7 +50,7 @@ def predeployed() -> dict[str, dict[str, Any]]:
 
 def validator_account(owner: Address, validators: Sequence[tuple[Address, int]]) -> dict[str, Any]:
     """The validator contract as a genesis account. ``owner`` can change the validators by transaction."""
-    text = resources.files("evmesh.network.contracts").joinpath("Validators.json").read_text("utf-8")
+    text = _CONTRACTS.joinpath("Validators.json").read_text("utf-8")
     members = ValidatorSet(Validator(address, weight) for address, weight in validators)
     storage = initial_storage(owner, members)
     return {

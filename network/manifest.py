@@ -62,7 +62,7 @@ from dataclasses import field, fields, replace
 from pathlib import Path
 from typing import Any, Final
 
-from evmesh.network.accounts import ACCOUNT_PATH, DEFAULT_MNEMONIC, seed_of
+from evmesh.network.accounts import ACCOUNT_PATH, DEFAULT_MNEMONIC, words_of
 from evmesh.network.failures import BadInput, nearest
 from evmesh.network.manifest_values import MIXED, NODE_READERS, READERS, read_value
 from evmesh.network.user_files import read_toml
@@ -246,7 +246,7 @@ class Manifest:
             from evmesh.network.hardfork import parse_hardfork
 
             parse_hardfork(self.hardfork, self.consensus)
-        seed_of(self.mnemonic)
+        words_of(self.mnemonic)
         for key in ("port", "p2p_port"):
             base = getattr(self, key)
             if base and base + self.nodes - 1 > 65535:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, Final
 
-from evmesh.network.accounts import parse_address, path_of, seed_of
+from evmesh.network.accounts import parse_address, path_of, words_of
 from evmesh.network.amounts import parse_ether
 from evmesh.network.cluster.run_directory import check_name
 from evmesh.network.failures import BadInput, nearest
@@ -91,7 +91,7 @@ def _name(value: object) -> str:
 
 def _mnemonic(value: object) -> str:
     text = _text(value)
-    seed_of(text)
+    words_of(text)
     return text
 
 

@@ -8,7 +8,7 @@ from typing import Final
 _SHORT: Final = {"\n": "\\n", "\r": "\\r", "\t": "\\t"}
 _JOINED: Final = "\u0600-\u109f\u2190-\u27bf\ufe0f\U0001f000-\U0001faff"
 """Scripts and emoji that need a joiner between characters. Elsewhere it only makes different names look the same."""
-_UNSEEN: Final = re.compile(
+_UNSEEN: Final = (
     "["
     "\x00-\x1f\x7f-\x9f"  # controls: colours, cursor, clear screen
     "\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069"  # directions and line ends
@@ -18,13 +18,14 @@ _UNSEEN: Final = re.compile(
     "]"
     f"|(?<![{_JOINED}])[\u200c\u200d]|[\u200c\u200d](?![{_JOINED}])"
 )
+"""Compiled at its first use: that takes milliseconds, and most programs only print ASCII."""
 
 
 def visible(text: str) -> str:
     """``text`` on one line, with controls, direction marks and invisible characters written as ``\\u{1b}``."""
     if text.isascii() and text.isprintable():
         return text
-    return _UNSEEN.sub(lambda found: _SHORT.get(found[0]) or escaped(found[0]), text)
+    return re.sub(_UNSEEN, lambda found: _SHORT.get(found[0]) or escaped(found[0]), text)
 
 
 def escaped(character: str) -> str:

@@ -11,15 +11,16 @@ from evmesh.network.cluster.fork_server import PRELOADED
 
 SERVER = ("evmesh.network.cluster.fork_server", "evmesh.network.faults.node_program", *PRELOADED)
 SLOW = ("aiohttp", "gmpy2", "importlib.metadata", "llvmlite.binding", "prometheus_client", "rich")
+ONLY_TO_COMPILE = ("evmesh.node.evm.native.compiler.function", "evmesh.node.evm.native.runtime.trie_updates")
 ONLY_FOR_NODES = ("asyncio", "lmdb", "evmesh.node.chain.genesis", "evmesh.node.consensus.engine")
 
 
 @pytest.mark.parametrize(
     ("modules", "unwanted"),
     [
-        (SERVER, SLOW),
+        ((*SERVER, "evmesh.node.evm.native.machine"), (*SLOW, *ONLY_TO_COMPILE, "importlib.resources")),
         (("evmesh.network.page.process",), SLOW),
-        (("evmesh.network.cli.program", "evmesh.network.cli.start"), SLOW + ONLY_FOR_NODES),
+        (("evmesh.network.cli.program", "evmesh.network.cli.start"), (*SLOW, *ONLY_FOR_NODES, "importlib.resources")),
         (("evmesh.network.start", "evmesh.network.lab.processes"), SLOW + ONLY_FOR_NODES),
         (("evmesh.network.simulator.runs",), SLOW),
     ],

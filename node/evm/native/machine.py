@@ -19,8 +19,7 @@ from evmesh.node.evm.native import object_file, object_functions, precompiled
 from evmesh.node.evm.native.block_tables import MUCH_GAS, SHORT_GAS, NativeTables
 from evmesh.node.evm.native.bridge import Bridge, address_of
 from evmesh.node.evm.native.codes import CodeCache
-from evmesh.node.evm.native.compiler.module import HANDLER_AT
-from evmesh.node.evm.native.compiler.types import layout
+from evmesh.node.evm.native.compiler.types import HANDLER_AT, layout
 from evmesh.node.evm.native.endings import outcome_of
 from evmesh.node.evm.native.interpreter.catalogue import UnknownInstruction
 from evmesh.node.evm.native.object_file import LoadedObject, NativeUnavailable

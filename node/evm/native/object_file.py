@@ -13,46 +13,33 @@ import os
 import tempfile
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import Any, Final, Protocol
+from typing import Final, Protocol
 
 from evmesh.node.evm.native import elf, llvm
-from evmesh.node.evm.native.compiler.module import HANDLER_AT, compile_module
-from evmesh.node.evm.native.interpreter import calls, catalogue, orders
-from evmesh.node.evm.native.runtime import (
-    blake2f,
-    bn254_multiples,
-    bn254_pairing,
-    keccak,
-    list_roots,
-    log_objects,
-    rlp_objects,
-    signers,
-    trie_nodes,
-    trie_updates,
-    world,
-)
+from evmesh.node.evm.native.compiler.types import HANDLER_AT
 from evmesh.node.runtime.own_program import run_apart
 from evmesh.node.runtime.platform.cache_folder import cache_folder, is_ours_alone, locked
 
-EXPORTS: Final[dict[str, Callable[..., Any]]] = {
-    "run_message": calls.run_message,
-    "run_order": orders.run_order,
-    "logs_bloom": log_objects.logs_bloom,
-    "recover_signer": signers.recover_signer,
-    "recover_sender": signers.recover_sender,
-    "find_jumps": world.find_jumps,
-    "keccak256": keccak.keccak256,
-    "blake2f": blake2f.blake2f,
-    "find_value": trie_nodes.find_value,
-    "update_trie": trie_updates.update_trie,
-    "encode_rlp": rlp_objects.encode_rlp,
-    "decode_rlp": rlp_objects.decode_rlp,
-    "split_rlp": rlp_objects.split_rlp,
-    "read_record": rlp_objects.read_record,
-    "list_root": list_roots.list_root,
-    "bn254_multiply": bn254_multiples.bn254_multiply,
-    "bn254_pairing": bn254_pairing.bn254_pairing,
+EXPORTS: Final = {
+    "run_message": "interpreter.calls",
+    "run_order": "interpreter.orders",
+    "logs_bloom": "runtime.log_objects",
+    "recover_signer": "runtime.signers",
+    "recover_sender": "runtime.signers",
+    "find_jumps": "runtime.world",
+    "keccak256": "runtime.keccak",
+    "blake2f": "runtime.blake2f",
+    "find_value": "runtime.trie_nodes",
+    "update_trie": "runtime.trie_updates",
+    "encode_rlp": "runtime.rlp_objects",
+    "decode_rlp": "runtime.rlp_objects",
+    "split_rlp": "runtime.rlp_objects",
+    "read_record": "runtime.rlp_objects",
+    "list_root": "runtime.list_roots",
+    "bn254_multiply": "runtime.bn254_multiples",
+    "bn254_pairing": "runtime.bn254_pairing",
 }
+"""The functions that Python calls, with their modules. Only the process that compiles needs to import all of these."""
 MAGIC: Final = b"evmesh native 1\n"
 DIGEST_BYTES: Final = 32
 LOCK_FILE: Final = "building"
@@ -79,11 +66,6 @@ def build() -> bytes:
     Raises ``NativeUnavailable``, OSError.
     """
     return _apart("compile", "the compiler")
-
-
-def compile_here() -> bytes:
-    """Compile the machine in this process."""
-    return llvm.compile_object(compile_module(EXPORTS, catalogue.handlers(), llvm.target_triple()))
 
 
 def _apart(what: str, who: str, given: bytes = b"") -> bytes:

@@ -9,6 +9,7 @@
 from __future__ import annotations
 
 import sys
+from importlib import import_module
 from typing import Any, Final, cast
 
 from evmesh.node.crypto import secp256k1
@@ -17,7 +18,9 @@ from evmesh.node.evm.gas_schedule import GasSchedule
 from evmesh.node.evm.instruction import Instruction, instruction_set
 from evmesh.node.evm.instructions import context, control, memory, stack
 from evmesh.node.evm.message import BlockEnvironment, CallKind, Message, TransactionEnvironment
-from evmesh.node.evm.native import object_file, object_functions
+from evmesh.node.evm.native import llvm, object_file, object_functions
+from evmesh.node.evm.native.compiler.module import compile_module
+from evmesh.node.evm.native.interpreter import catalogue
 from evmesh.node.evm.native.machine import NativeMachine
 from evmesh.node.evm.opcodes import Opcode
 from evmesh.node.evm.outcome import Success
@@ -54,6 +57,13 @@ class _OneAccount:
         return lambda *arguments: None
 
 
+def compile_here() -> bytes:
+    """Compile the machine in this process."""
+    modules = {name: import_module(f"{__package__}.{module}") for name, module in object_file.EXPORTS.items()}
+    exports = {name: getattr(module, name) for name, module in modules.items()}
+    return llvm.compile_object(compile_module(exports, catalogue.handlers(), llvm.target_triple()))
+
+
 def run(content: bytes) -> bool:
     """Load the machine, run a message and encode an item. Returns whether the results are correct."""
     loaded = object_file.load_here(content)
@@ -87,7 +97,7 @@ def main(what: str) -> int:
     """Do one of the two. Returns 0 for success."""
     limits.leave_no_core_file()
     if what == "compile":
-        sys.stdout.buffer.write(object_file.compile_here())
+        sys.stdout.buffer.write(compile_here())
         return 0
     return 0 if run(sys.stdin.buffer.read()) else object_file.WRONG_ANSWER
 

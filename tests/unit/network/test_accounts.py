@@ -93,3 +93,9 @@ def test_wrong_paths_are_refused(path):
 def test_a_short_mnemonic_is_refused():
     with pytest.raises(BadInput, match="3 words"):
         accounts.seed_of("one two three")
+
+
+def test_a_mnemonic_in_another_encoding_is_refused() -> None:
+    from_a_shell = ("élève " * 12).encode("latin-1").decode(errors="surrogateescape")
+    with pytest.raises(BadInput, match="not UTF-8"):
+        accounts.seed_of(from_a_shell)

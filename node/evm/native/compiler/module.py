@@ -7,10 +7,8 @@ from typing import Any, Final
 
 from evmesh.node.evm.native.compiler.expressions import UnsupportedSource
 from evmesh.node.evm.native.compiler.function import FunctionCompiler, signature_of
-from evmesh.node.evm.native.compiler.types import Table
+from evmesh.node.evm.native.compiler.types import HANDLER_AT, Table
 
-HANDLER_AT: Final = "handler_at"
-"""Each module exports this function. It returns the address of the handler with a number, for tables of handlers."""
 _WEIGHTS: Final = '!0 = !{!"branch_weights", i32 2000, i32 1}\n!1 = !{!"branch_weights", i32 1, i32 2000}\n'
 
 

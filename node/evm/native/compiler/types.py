@@ -13,6 +13,9 @@ from typing import Final, TypeAlias
 
 from evmesh.node.primitives.frozen import frozen
 
+HANDLER_AT: Final = "handler_at"
+"""Each module exports this function. It returns the address of the handler with a number, for tables of handlers."""
+
 u8: TypeAlias = int
 u16: TypeAlias = int
 u32: TypeAlias = int

@@ -222,7 +222,7 @@ def count_down_again(frame: Pair, pc: ptr, sp: ptr, gas: i64, rows: ptr) -> None
 def test_handlers_call_each_other_without_a_stack() -> None:
     """Ten million frames of any size would overflow the native stack."""
     from evmesh.node.evm.native import llvm, object_file
-    from evmesh.node.evm.native.compiler.module import HANDLER_AT
+    from evmesh.node.evm.native.compiler.types import HANDLER_AT
     from tests.unit.evm.native import entering
 
     text = compile_module({"enter": entering.enter}, (count_down, count_down_again))

@@ -11,7 +11,7 @@ import pytest
 
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.evm.native import elf, llvm, object_file
-from evmesh.node.evm.native.compiler.module import HANDLER_AT
+from evmesh.node.evm.native.compiler.types import HANDLER_AT
 from evmesh.node.evm.native.elf import BadObject, ElfImage
 from tests.unit.evm.native.compiling import in_another_process, needs_llvm
 

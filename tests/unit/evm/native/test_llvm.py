@@ -51,7 +51,7 @@ def load_as_on_a_plain_platform() -> None:
 
 
 def load_far_away(runs_here: bool) -> None:
-    content = object_file.compile_here()
+    content = trial.compile_here()
     pages = [memory.private_pages(size) for size in (HOLE, GAP)]
     while len(pages) == 2 or is_near_the_c_library(address_of(pages[-1])):
         pages.append(memory.private_pages(mmap.PAGESIZE))  # fills the holes between the libraries
