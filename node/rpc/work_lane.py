@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
+from functools import partial
 from typing import Any, ParamSpec, TypeVar
 
 from evmesh.node.rpc.errors import LIMIT_EXCEEDED, RpcError, refused
@@ -67,7 +68,7 @@ class WorkLane:
         self._queued_max = queued_max
         self._free = asyncio.Lock()
         self._queued = 0
-        self._running: dict[asyncio.Task[Any], None] = {}
+        self._running: asyncio.Future[Any] | None = None
 
     def deadline(self) -> Deadline:
         """The time limit of a call that starts now."""
@@ -87,29 +88,47 @@ class WorkLane:
         if self._queued >= self._queued_max:
             raise RpcError(LIMIT_EXCEEDED, "too many calls are waiting; try again later")
         deadline = self.deadline()
+        await self._take_turn(deadline)
+        try:
+            self._running = self._workers.start(partial(function, *args, **kwargs))
+        except BaseException:
+            self._free.release()
+            raise
+        loop = asyncio.get_running_loop()
+        answer: asyncio.Future[T] = loop.create_future()
+        self._running.add_done_callback(partial(self._ended, answer))
+        timer = loop.call_later(deadline.left_ms / 1000, _time_out, answer, deadline)
+        try:
+            return await answer
+        finally:
+            timer.cancel()
+            del answer, timer  # the exception refers to this frame: the cycle would keep the arguments in memory
+
+    async def _take_turn(self, deadline: Deadline) -> None:
+        if not self._queued and not self._free.locked():
+            await self._free.acquire()  # at once, so it needs no timer
+            return
         self._queued += 1
         try:
             await _acquire(self._free, deadline)
         finally:
             self._queued -= 1
-        task = asyncio.create_task(self._work(function, args, kwargs), name="rpc/work")
-        self._running[task] = None
-        task.add_done_callback(self._ended)
-        try:
-            async with asyncio.timeout(deadline.left_ms / 1000):
-                return await asyncio.shield(task)
-        except TimeoutError:
-            raise deadline.error() from None
-        finally:
-            del task  # its exception refers to this frame: the cycle would keep the arguments in memory
 
-    async def _work(self, function: Callable[..., T], args: tuple[Any, ...], kwargs: dict[str, Any]) -> T:
-        try:
-            return await self._workers.run(function, *args, **kwargs)
-        finally:
-            self._free.release()
+    def _ended(self, answer: asyncio.Future[T], work: asyncio.Future[T]) -> None:
+        self._running = None
+        self._free.release()
+        if work.cancelled():
+            answer.cancel()
+            return
+        error = work.exception()  # also of a timed-out call: asyncio would log an exception that nobody has read
+        if answer.done():
+            return
+        if error is None:
+            answer.set_result(work.result())
+        else:
+            answer.set_exception(error)
 
-    def _ended(self, task: asyncio.Task[Any]) -> None:
-        self._running.pop(task, None)
-        if not task.cancelled():
-            task.exception()  # marks the exception as retrieved: asyncio would log that of a timed-out call
+
+def _time_out(answer: asyncio.Future[Any], deadline: Deadline) -> None:
+    if not answer.done():
+        answer.set_exception(deadline.error())

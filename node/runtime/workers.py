@@ -3,9 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import atexit
+import contextlib
+import weakref
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
-from typing import Final, ParamSpec, Protocol, TypeVar
+from functools import partial
+from queue import SimpleQueue
+from threading import Thread
+from typing import Any, Final, ParamSpec, Protocol, TypeVar
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -22,25 +27,92 @@ class Workers(Protocol):
         """Run a function and return its result. Its exceptions are raised here."""
         ...
 
+    def start(self, function: Callable[[], T]) -> asyncio.Future[T]:
+        """As ``run``, for a caller that does not wait. Cancelling the future does not stop a function that runs."""
+        ...
+
     def close(self) -> None:
         """Accept no more functions. Running ones end first."""
         ...
 
 
 class ThreadWorkers:
-    """A few threads. They keep the event loop responsive, but share the GIL, so Python code gets no faster."""
+    """A few threads. They keep the event loop responsive, but share the GIL, so Python code gets no faster.
+
+    Not a ThreadPoolExecutor, because its locks and second future take longer than most of the functions.
+    """
 
     def __init__(self, threads: int = THREADS) -> None:
-        self._pool = ThreadPoolExecutor(max_workers=threads, thread_name_prefix="worker")
+        self._threads_max = threads
+        self._threads: list[Thread] = []
+        self._jobs: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
+        self._unfinished = 0
+        weakref.finalize(self, self._jobs.put, None)
+        self._closed = False
+        _ALL.add(self)
 
     async def run(self, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Run a function in a thread and return its result."""
-        loop = asyncio.get_running_loop()
-        return await loop.run_in_executor(self._pool, lambda: function(*args, **kwargs))
+        return await self.start(partial(function, *args, **kwargs))
+
+    def start(self, function: Callable[[], T]) -> asyncio.Future[T]:
+        """Give a function to a thread. Raises RuntimeError after ``close``."""
+        if self._closed:
+            raise RuntimeError("the workers are closed")
+        if len(self._threads) <= self._unfinished and len(self._threads) < self._threads_max:
+            thread = Thread(target=_work, args=(self._jobs,), name=f"worker_{len(self._threads)}", daemon=True)
+            thread.start()
+            self._threads.append(thread)
+        future: asyncio.Future[T] = asyncio.get_running_loop().create_future()
+        self._unfinished += 1
+        self._jobs.put(partial(self._call, function, future))
+        return future
+
+    def _call(self, function: Callable[[], T], future: asyncio.Future[T]) -> None:
+        """Runs in a thread."""
+        try:
+            if self._closed or future.cancelled():
+                self._report(future, future.cancel, None)
+            else:
+                self._report(future, future.set_result, function())
+        except StopIteration:  # a future refuses it, and its caller would wait forever
+            self._report(future, future.set_exception, RuntimeError("a worker's function raised StopIteration"))
+        except BaseException as error:
+            self._report(future, future.set_exception, error)
+            del future  # the exception refers to this frame: the cycle would keep the arguments in memory
+
+    def _report(self, future: asyncio.Future[Any], settle: Callable[[Any], object], value: object) -> None:
+        with contextlib.suppress(RuntimeError):  # the event loop is closed
+            future.get_loop().call_soon_threadsafe(self._finished, future, settle, value)
+
+    def _finished(self, future: asyncio.Future[Any], settle: Callable[[Any], object], value: object) -> None:
+        self._unfinished -= 1
+        if not future.cancelled():
+            settle(value)
 
     def close(self) -> None:
-        """Wait for running functions and accept no more."""
-        self._pool.shutdown(wait=True, cancel_futures=True)
+        """Wait for running functions, cancel waiting ones and accept no more."""
+        self._closed = True
+        self._jobs.put(None)
+        for thread in self._threads:
+            thread.join()
+
+
+def _work(jobs: SimpleQueue[Callable[[], None] | None]) -> None:
+    while (job := jobs.get()) is not None:
+        job()
+        del job  # or an idle thread would keep its last arguments and result
+    jobs.put(None)  # ends the next thread
+
+
+_ALL: Final[weakref.WeakSet[ThreadWorkers]] = weakref.WeakSet()
+
+
+@atexit.register
+def _close_all() -> None:
+    """Python must not free the native machine or a database while a thread uses it."""
+    for workers in list(_ALL):
+        workers.close()
 
 
 class InlineWorkers:
@@ -53,6 +125,10 @@ class InlineWorkers:
         """Run a function after its virtual time, and return its result."""
         await asyncio.sleep(self.cost_ms / 1000)
         return function(*args, **kwargs)
+
+    def start(self, function: Callable[[], T]) -> asyncio.Future[T]:
+        """Run a function in a task of its own."""
+        return asyncio.create_task(self.run(function), name="worker")
 
     def close(self) -> None:
         """Do nothing."""

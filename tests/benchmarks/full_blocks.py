@@ -38,6 +38,7 @@ from evmesh.node.consensus.engine import (
 )
 from evmesh.node.consensus.pos.messages import Attestation
 from evmesh.node.primitives.scalars import Address
+from evmesh.node.runtime.workers import InlineWorkers
 from evmesh.node.state.genesis_state import GenesisAccount
 
 P = ParamSpec("P")
@@ -48,7 +49,7 @@ WARM_UP_SLOTS: Final = 6
 """Until the storage of the contract is filled, and consensus knows how long blocks take."""
 
 
-class Processors:
+class Processors(InlineWorkers):
     """The processors that all nodes share."""
 
     def __init__(self, count: int) -> None:
@@ -68,9 +69,6 @@ class Processors:
             finally:
                 took, self.began = self.busy_seconds(), None
                 await asyncio.sleep(took)
-
-    def close(self) -> None:
-        """Nothing to end."""
 
 
 @dataclass

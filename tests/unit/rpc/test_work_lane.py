@@ -72,6 +72,15 @@ async def test_a_client_that_goes_away_frees_its_place() -> None:
     workers.close()
 
 
+async def test_a_call_that_gets_no_thread_frees_the_lane() -> None:
+    workers = ThreadWorkers(1)
+    lane = WorkLane(workers, SystemClock(), 1_000, 10)
+    workers.close()
+    for _ in range(2):
+        with pytest.raises(RuntimeError, match="closed"):
+            await lane.run(pow, 2, 5)
+
+
 def test_deadline() -> None:
     class Hands(SystemClock):
         now = 0

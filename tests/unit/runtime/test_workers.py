@@ -3,7 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import gc
+import subprocess
+import sys
 import threading
+import time
+import weakref
+from contextlib import suppress
 
 import pytest
 
@@ -44,6 +50,84 @@ async def test_threads_leave_the_loop_free() -> None:
     release.set()
     assert await pending != threading.get_ident()
     workers.close()
+
+
+async def test_a_thread_starts_only_if_the_others_are_busy() -> None:
+    workers, both = ThreadWorkers(2), threading.Barrier(2)
+    assert len({await workers.run(threading.get_ident) for _ in range(20)}) == 1
+    met = await asyncio.gather(*(workers.run(lambda: (both.wait(30), threading.get_ident())) for _ in range(6)))
+    assert len({thread for _, thread in met}) == 2
+    workers.close()
+
+
+async def test_a_function_whose_caller_is_gone_does_not_start() -> None:
+    workers, release, ran = ThreadWorkers(1), threading.Event(), []
+    workers.start(release.wait)
+    workers.start(lambda: ran.append(1)).cancel()
+    release.set()
+    assert await workers.run(len, ran) == 0
+    workers.close()
+
+
+async def test_close_waits_for_a_running_function_and_cancels_the_next() -> None:
+    workers, began, ended = ThreadWorkers(1), threading.Event(), []
+
+    def run_until_closed() -> None:
+        began.set()
+        while not workers._closed:
+            time.sleep(0.01)
+        ended.append(1)
+
+    running, waiting = workers.start(run_until_closed), workers.start(fail)
+    assert began.wait(30)
+    workers.close()
+    assert ended
+    await asyncio.wait([running, waiting])
+    assert (running.cancelled(), waiting.cancelled()) == (False, True)
+    with pytest.raises(RuntimeError, match="closed"):
+        await workers.run(add, 1)
+
+
+async def test_stop_iteration_does_not_leave_the_caller_waiting() -> None:
+    with pytest.raises(RuntimeError, match="StopIteration"):
+        await asyncio.wait_for(ThreadWorkers().run(next, iter(())), 30)
+
+
+async def test_forgotten_workers_end_their_threads() -> None:
+    thread = await ThreadWorkers().run(threading.current_thread)
+    await asyncio.to_thread(thread.join, 30)
+    assert not thread.is_alive()
+
+
+@pytest.mark.parametrize("function", [len, set.pop], ids=["returns", "raises"])
+async def test_arguments_are_freed_without_the_garbage_collector(function) -> None:
+    workers, argument, freed = ThreadWorkers(1), set(), threading.Event()
+    weakref.finalize(argument, freed.set)
+    gc.disable()
+    try:
+        with suppress(KeyError):
+            await workers.run(function, argument)
+        del argument
+        assert await asyncio.to_thread(freed.wait, 30)
+    finally:
+        gc.enable()
+        workers.close()
+
+
+def test_a_program_ends_after_its_running_functions() -> None:
+    program = """
+import asyncio, threading, time
+from evmesh.node.runtime.workers import ThreadWorkers
+
+async def main():
+    began = threading.Event()
+    ThreadWorkers().start(lambda: (began.set(), time.sleep(0.3), print("ended")))
+    began.wait()
+
+asyncio.run(main())
+"""
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=120, check=True)
+    assert (done.stdout, done.stderr) == ("ended\n", "")
 
 
 def test_the_machine_s_own_doors() -> None:

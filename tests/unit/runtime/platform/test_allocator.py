@@ -30,6 +30,7 @@ def resident():
 if sys.argv[1] == "settled":
     assert allocator.settle()
 b"x" * 8_000_000
+plugs = [b"x" * 10_000 for _ in range(500)]  # or the small values would go into holes that imports have left
 before = resident()
 blobs, kept = [], []
 for _ in range(16):
