@@ -11,13 +11,14 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, ParamSpec, TypeVar
 
 from evmesh.node.chain.block_work import BlockWork
+from evmesh.node.chain.blooms import BlockSummary, BloomIndex
 from evmesh.node.chain.candidates import Candidate, Candidates
 from evmesh.node.chain.contents import Contents
 from evmesh.node.chain.feed import Feed
 from evmesh.node.chain.genesis import Genesis
 from evmesh.node.chain.ground import Ground
 from evmesh.node.chain.head import Head, Step
-from evmesh.node.chain.logs import FoundLog, LogFilter, LogSearch, logs_of_block
+from evmesh.node.chain.logs import FoundLog, LogFilter, logs_of_block
 from evmesh.node.chain.payloads import Payloads, PayloadStatus
 from evmesh.node.chain.pinned_facts import PinnedFacts
 from evmesh.node.chain.pruning import StatePruner
@@ -95,7 +96,7 @@ class Chain:
         self.vm = vm
         # users of a development chain can set a nonce back, and send the same transaction again
         self.store = ChainStore(database, use_backlog=not genesis.consensus.dev)
-        self._logs = LogSearch(self.store)
+        self._blooms = BloomIndex(self.store)
         self.feed = Feed()
         marks = _open(self.store, genesis, log)
         self.store.restore_backlog()
@@ -418,9 +419,9 @@ class Chain:
         """The rules of any known fork as this chain has them, or would. Raises LookupError naming those known."""
         return spec_named(self.schedule, name)
 
-    def search_logs(self, first: int, last: int, wanted: LogFilter) -> Iterator[list[FoundLog]]:
-        """Yield the matching logs of canonical blocks, as ``LogSearch.find`` does."""
-        return self._logs.find(first, last, wanted)
+    def blocks_with_logs(self, first: int, last: int, wanted: LogFilter) -> Iterator[list[BlockSummary]]:
+        """For each section of the canonical blocks ``first..last``, yield those that may have matching logs."""
+        return self._blooms.find(first, last, wanted.groups())
 
     def logs_of_block(self, header: Header, wanted: LogFilter) -> list[FoundLog]:
         """Matching logs of one stored block."""

@@ -1,15 +1,14 @@
-"""Log search for eth_getLogs: reads the receipts only of blocks whose bloom filter may match."""
+"""Finds the logs of a block that match a filter."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import accumulate
-from typing import Final
 
-from evmesh.node.chain.blooms import BlockSummary, BloomIndex
-from evmesh.node.chain.contents import Contents, receipts_with
+from evmesh.node.chain.blooms import BlockSummary
+from evmesh.node.chain.contents import receipts_with
 from evmesh.node.chain.excerpts import logs_before_each
-from evmesh.node.chain.store import ChainStore, weight_of_contents
+from evmesh.node.chain.store import ChainStore
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.frozen import frozen
@@ -19,9 +18,6 @@ from evmesh.node.storage.database import Database
 from evmesh.node.types.blocks import Header, transactions_in
 from evmesh.node.types.receipts import Log, bloom_bits, decode_own_logs, gas_and_log_count, split_own_receipts
 from evmesh.node.types.transactions import encoding_in
-
-CACHED_BY_SEARCH_MAX: Final = 1_536
-"""A search adds blocks to the cache up to this weight, in transfers. With more they would displace each other."""
 
 Groups = list[tuple[bytes, ...]]
 """Addresses and topics. A matching log has one entry of each group."""
@@ -41,9 +37,13 @@ class LogFilter:
         """The filter's groups. Those for an event's arguments come first, because they exclude the most logs."""
         return [group for group in (*self.topics[1:], self.addresses, *self.topics[:1]) if group]
 
-    def bits(self) -> tuple[tuple[int, ...], ...]:
-        """What the bloom filter of a block with a matching log has: of each group the bits of one entry."""
-        return tuple(tuple(map(bloom_bits, group)) for group in self.groups())
+    def may_be_in(self, headers: Iterable[Header]) -> Iterator[Header]:
+        """Yield the headers whose bloom filters have an entry of each group."""
+        groups = [list(map(bloom_bits, group)) for group in self.groups()]
+        for header in headers:
+            bloom = int.from_bytes(header.logs_bloom, "big")
+            if all(any(bloom & bits == bits for bits in group) for group in groups):
+                yield header
 
     def matches(self, log: Log) -> bool:
         """Whether the log has one of the addresses and the topics."""
@@ -70,16 +70,12 @@ class FoundLog:
 
 def logs_of_block(store: ChainStore, header: Header, wanted: LogFilter) -> list[FoundLog]:
     """Matching logs of one stored block, in order."""
-    bloom = int.from_bytes(header.logs_bloom, "big")
-    may_match = all(any(bloom & bits == bits for bits in group) for group in wanted.bits())
-    contents = store.contents(header.hash) if may_match else None
-    return [] if contents is None else _from_contents(contents, wanted, wanted.groups())
-
-
-def _from_contents(contents: Contents, wanted: LogFilter, groups: Groups) -> list[FoundLog]:
+    contents = store.contents(header.hash) if any(wanted.may_be_in([header])) else None
+    if contents is None:
+        return []
     found: list[FoundLog] = []
     # a large block fills its bloom filter, and so do transfer logs (EIP-7708): most blocks have few matches or none
-    for index in contents.may_have(groups):
+    for index in contents.may_have(wanted.groups()):
         tx_hash: Hash32 | None = None
         for log_index, log in enumerate(contents.receipts[index].logs, contents.logs_before[index]):
             if wanted.matches(log):
@@ -88,10 +84,10 @@ def _from_contents(contents: Contents, wanted: LogFilter, groups: Groups) -> lis
     return found
 
 
-def _from_database(database: Database, block: BlockSummary, wanted: LogFilter, groups: Groups) -> list[FoundLog]:
+def logs_in_database(database: Database, block: BlockSummary, wanted: LogFilter) -> list[FoundLog]:
     """A block's matching logs, read without the cache. Empty if the block was deleted meanwhile."""
     receipts = split_own_receipts(database.get(schema.receipts(block.hash)) or rlp.EMPTY_LIST)
-    indexes = receipts_with(receipts, groups)
+    indexes = receipts_with(receipts, wanted.groups())
     body = database.get(schema.body(block.hash)) if indexes else None
     if body is None:
         return []
@@ -115,26 +111,3 @@ def _logs_before(database: Database, block: BlockSummary, first_receipts: list[b
     if offsets is not None:
         return logs_before_each(offsets)
     return list(accumulate([gas_and_log_count(receipt)[1] for receipt in first_receipts], initial=0))
-
-
-class LogSearch:
-    """Searches the canonical chain."""
-
-    def __init__(self, store: ChainStore) -> None:
-        self._store = store
-        self._blooms = BloomIndex(store)
-
-    def find(self, first: int, last: int, wanted: LogFilter) -> Iterator[list[FoundLog]]:
-        """Yield the matching logs of blocks ``first..last``, a list for each block that may have some.
-
-        Also yields an empty list after each section, so that the caller can stop a long search.
-        """
-        groups, cached = wanted.groups(), 0
-        for blocks in self._blooms.find(first, last, groups):
-            for block in blocks:
-                if cached >= CACHED_BY_SEARCH_MAX:
-                    yield _from_database(self._store.database, block, wanted, groups)
-                elif (contents := self._store.contents(block.hash)) is not None:
-                    cached += weight_of_contents(contents)
-                    yield _from_contents(contents, wanted, groups)
-            yield []

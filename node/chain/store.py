@@ -48,7 +48,7 @@ def _weight_of_block(block: Block) -> int:
     return weight(block.transactions) + 4
 
 
-def weight_of_contents(contents: Contents) -> int:
+def _weight_of_contents(contents: Contents) -> int:
     """A block's size in the cache, in transfers. Its header counts as four."""
     return contents.weight + 4
 
@@ -70,7 +70,7 @@ class ChainStore:
         """Only ``note_canonical`` changes it, so that no reader can bring back what a reorganisation removed."""
         self._headers: BoundedCache[bytes, Header] = BoundedCache(CACHED_HEADERS)
         self._blocks: BoundedCache[bytes, Block] = BoundedCache(CACHED_TRANSACTIONS, _weight_of_block)
-        self._contents: BoundedCache[bytes, Contents] = BoundedCache(CACHED_TRANSACTIONS, weight_of_contents)
+        self._contents: BoundedCache[bytes, Contents] = BoundedCache(CACHED_TRANSACTIONS, _weight_of_contents)
         self._excerpts = b"", 0
         """The hash of the block that clients last asked for an excerpt, and the number of such requests in a row."""
         self.named: dict[Address, None] = {}

@@ -17,7 +17,7 @@ from evmesh.node.rpc.dev_state import ANY_TIME, MomentArgument, mine
 from evmesh.node.rpc.errors import invalid_params, refused
 from evmesh.node.rpc.eth_blocks import get_block
 from evmesh.node.rpc.eth_transactions import send_encoded
-from evmesh.node.rpc.methods import Json, cheat, dev_method
+from evmesh.node.rpc.methods import Json, awaited, cheat, dev_method
 from evmesh.node.rpc.parameters import Amount, AnyJson, ParameterError, amount, data, fields, items, named, parse
 from evmesh.node.rpc.transaction_request import TransactionRequest, transaction_request
 from evmesh.node.types.decisions import Drop, Reset, Rollback, Start
@@ -74,7 +74,7 @@ async def mine_detailed(api: Api, moment: MomentArgument = ANY_TIME) -> list[Jso
     before = api.backend.chain.head.number
     await mine(api, moment)
     made = range(before + 1, api.backend.chain.head.number + 1)
-    return [await get_block(api, number, True) for number in made]
+    return [await awaited(get_block(api, number, True)) for number in made]
 
 
 # --- headers ------------------------------------------------------------------------------------

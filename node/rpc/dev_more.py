@@ -12,7 +12,7 @@ from evmesh.node.rpc.dev_accounts import send_transaction
 from evmesh.node.rpc.errors import refused
 from evmesh.node.rpc.eth_blocks import get_block
 from evmesh.node.rpc.eth_transactions import get_transaction_by_hash, receipt_when_mined
-from evmesh.node.rpc.methods import Json, dev_method
+from evmesh.node.rpc.methods import Json, awaited, dev_method
 from evmesh.node.rpc.otterscan import get_transaction_by_sender_and_nonce
 from evmesh.node.rpc.parameters import Amount, AnyJson, BlockId, BlockNumber
 from evmesh.node.rpc.transaction_request import TransactionArgument
@@ -47,7 +47,7 @@ async def send_transaction_sync(api: Api, request: TransactionArgument) -> Json:
 @dev_method("erigon_getHeaderByNumber")
 async def get_header_by_number(api: Api, block: BlockNumber) -> Json | None:
     """A block with the hashes of its transactions, as Otterscan reads it."""
-    return await get_block(api, block)
+    return await awaited(get_block(api, block))
 
 
 @dev_method("debug_codeByHash")

@@ -7,6 +7,8 @@ of a pending transaction. Addresses are lower-case; only the keys of txpool_cont
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from operator import attrgetter
+from typing import Final
 
 from evmesh.node.chain.blooms import BlockSummary
 from evmesh.node.chain.contents import Contents
@@ -53,14 +55,16 @@ def checksum_address(address: Address) -> str:
 
 # --- blocks -------------------------------------------------------------------------------------
 
+_HEADER_NAMES: Final = [known.json for known in HEADER_FIELDS.values()]
+_HEADER_VALUES: Final = attrgetter(*HEADER_FIELDS)
+
 
 def header(value: Header) -> Json:
     """A header, as in newHeads: a block without size, uncles and transactions."""
     answer: Json = {"hash": to_data(value.hash)}
-    for name, known in HEADER_FIELDS.items():
-        content = getattr(value, name)
+    for name, content in zip(_HEADER_NAMES, _HEADER_VALUES(value), strict=True):
         if content is not None:
-            answer[known.json] = to_quantity(content) if known.form.is_number else to_data(content)
+            answer[name] = "0x" + content.hex() if isinstance(content, bytes) else to_quantity(content)
     return answer
 
 
@@ -211,6 +215,13 @@ def log(
         "logIndex": to_quantity(log_index),
         "removed": removed,
     }
+
+
+LOG_TEMPLATE: Final = (
+    b'{"address":%,"topics":[%],"data":%,"blockNumber":%,"transactionHash":%,"transactionIndex":%,"blockHash":%,'
+    b'"blockTimestamp":%,"logIndex":%,"removed":false}'
+)
+"""The same for the compiled search, which writes the values in this order."""
 
 
 def receipt(block: Contents | Excerpt, index: int, blob_base_fee: Callable[[Header], int | None]) -> Json:

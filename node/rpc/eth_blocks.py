@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Coroutine
+from typing import Any, Final
 
+from evmesh.node.chain.contents import Contents
 from evmesh.node.consensus.summary import summary_of
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
 from evmesh.node.rpc import encoding
@@ -49,16 +51,19 @@ def syncing(api: Api) -> bool | Json:
 
 
 @block_method("eth_getBlockByNumber", "eth_getBlockByHash")
-async def get_block(api: Api, block: BlockNumber, full: bool = False) -> Json | None:
+def get_block(api: Api, block: BlockNumber, full: bool = False) -> Json | Coroutine[Any, Any, Json] | None:
     """A block; null if there is none. With ``evmesh up --dev`` the pending one has no hash yet."""
     found = api.blocks.contents(block)
     if found is None:
         return None
+    encode = _undecided_block if block is Tag.PENDING and not api.backend.pending_hash else encoding.block
     if full and len(found.transactions) > INLINE_TRANSACTIONS_MAX:
-        answer = await api.lane.run(encoding.block, found, True)
-    else:
-        answer = encoding.block(found, full)
-    return answer if block is not Tag.PENDING or api.backend.pending_hash else answer | _UNDECIDED
+        return api.lane.run(encode, found, True)
+    return encode(found, full)
+
+
+def _undecided_block(found: Contents, full: bool) -> Json:
+    return encoding.block(found, full) | _UNDECIDED
 
 
 @block_method("eth_getHeaderByNumber", "eth_getHeaderByHash")

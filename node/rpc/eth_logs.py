@@ -7,13 +7,14 @@ from typing import Any
 from evmesh.node.rpc.api import Api
 from evmesh.node.rpc.errors import invalid_params
 from evmesh.node.rpc.log_criteria import LogCriteriaArgument
-from evmesh.node.rpc.methods import Json, method
+from evmesh.node.rpc.log_search import Answer
+from evmesh.node.rpc.methods import method
 
 
 @method("eth_getLogs")
-async def get_logs(api: Api, criteria: LogCriteriaArgument) -> list[Json]:
+def get_logs(api: Api, criteria: LogCriteriaArgument) -> Answer:
     """The matching logs of a range of blocks, or of one block."""
-    return await api.log_search.find(criteria)
+    return api.log_search.find(criteria)
 
 
 @method("eth_newFilter")
@@ -44,9 +45,9 @@ async def get_filter_changes(api: Api, filter_id: str) -> list[Any]:
 
 
 @method("eth_getFilterLogs")
-async def get_filter_logs(api: Api, filter_id: str) -> list[Json]:
+def get_filter_logs(api: Api, filter_id: str) -> Answer:
     """All logs that match a log filter, including those of old blocks."""
-    return await api.log_search.find(api.filters.criteria(filter_id))
+    return api.log_search.find(api.filters.criteria(filter_id))
 
 
 @method("eth_uninstallFilter")

@@ -23,7 +23,7 @@ from evmesh.node.rpc.backend import RpcLimits
 from evmesh.node.rpc.block_lookup import INLINE_TRANSACTIONS_MAX, are_small
 from evmesh.node.rpc.errors import LIMIT_EXCEEDED, RpcError, refused
 from evmesh.node.rpc.log_criteria import LogCriteria
-from evmesh.node.rpc.log_search import encoded_log
+from evmesh.node.rpc.log_search import INLINE_POLL_BLOCKS_MAX, encoded_log
 from evmesh.node.rpc.work_lane import Deadline, WorkLane
 from evmesh.node.runtime.runtime import Runtime
 from evmesh.node.txpool.pool import TxPool
@@ -34,8 +34,6 @@ BLOCKS_KEPT: Final = 4_096
 TRANSACTIONS_KEPT: Final = 16_384
 TRANSACTION_BYTES: Final = 4_096
 """A transaction takes one more place for each 4 KiB of its size, so that the log holds at most 64 MiB."""
-INLINE_POLL_BLOCKS_MAX: Final = 16
-"""The most blocks that a poll searches on the event loop, however small they are."""
 TRIM_BLOCKS: Final = 16
 TRIM_TRANSACTIONS: Final = 1_024
 """After so many new events, those that all filters have read are dropped."""

@@ -2,18 +2,38 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Coroutine, Iterable
+from typing import Any, Final, TypeAlias
 
+import orjson
+
+from evmesh.node.chain.blooms import BlockSummary
 from evmesh.node.chain.chain import Chain
-from evmesh.node.chain.logs import FoundLog
+from evmesh.node.chain.logs import FoundLog, LogFilter, logs_in_database
 from evmesh.node.rpc import encoding
 from evmesh.node.rpc.backend import RpcLimits
-from evmesh.node.rpc.block_lookup import BlockLookup
+from evmesh.node.rpc.block_lookup import BlockLookup, are_small
+from evmesh.node.rpc.encoding import LOG_TEMPLATE
 from evmesh.node.rpc.errors import LIMIT_EXCEEDED, RpcError, invalid_params, refused
 from evmesh.node.rpc.log_criteria import LogCriteria
 from evmesh.node.rpc.methods import Json
 from evmesh.node.rpc.parameters import BlockNumber, Tag
 from evmesh.node.rpc.work_lane import Deadline, WorkLane
+from evmesh.node.storage import schema
+from evmesh.node.storage.database import Database
+from evmesh.node.types import compiled_logs
+from evmesh.node.types.blocks import Header
+from evmesh.node.types.compiled_logs import LogsAsText
+from evmesh.node.types.receipts import EMPTY_BLOOM
+
+INLINE_POLL_BLOCKS_MAX: Final = 16
+"""The most blocks that a poll searches on the event loop, however small they are."""
+INLINE_ALTERNATIVES_MAX: Final = 32
+"""The most addresses and topics of a request that is answered there."""
+
+Logs: TypeAlias = list[orjson.Fragment]
+"""Each item is the text of all logs that were found in one block. As JSON, this is one list of logs."""
+Answer: TypeAlias = Logs | Coroutine[Any, Any, Logs]
 
 
 def encoded_log(found: FoundLog, removed: bool = False) -> Json:
@@ -26,6 +46,31 @@ def encoded_log(found: FoundLog, removed: bool = False) -> Json:
         found.log_index,
         removed or found.removed,
     )
+
+
+class LogReader:
+    """Reads the matching logs of blocks from the database, as JSON. It leaves the cache of blocks to others."""
+
+    def __init__(self, database: Database, wanted: LogFilter) -> None:
+        self._database = database
+        self._wanted = wanted
+        self._packed = compiled_logs.pack_filter(wanted.addresses, wanted.topics)
+
+    def read(self, block: BlockSummary, logs_max: int, bytes_max: int) -> LogsAsText:
+        """Above a limit the text is empty. A block that was deleted meanwhile has no logs."""
+        for search in compiled_logs.functions:
+            receipts, body = self._database.get_many((schema.receipts(block.hash), schema.body(block.hash)))
+            found = search(LOG_TEMPLATE, self._packed, receipts or b"", body or b"", *block, logs_max, bytes_max)
+            if found is not None:
+                return found
+        return self.read_in_python(block, logs_max, bytes_max)
+
+    def read_in_python(self, block: BlockSummary, logs_max: int, bytes_max: int) -> LogsAsText:
+        """As ``read``, without compiled code."""
+        found = logs_in_database(self._database, block, self._wanted)
+        size = sum([len(item.log.data) for item in found])
+        fits = len(found) <= logs_max and size <= bytes_max
+        return len(found), size, orjson.dumps(list(map(encoded_log, found)))[1:-1] if fits else b""
 
 
 class LogSearch:
@@ -42,30 +87,28 @@ class LogSearch:
         self._limits = limits
         self._on_demand = on_demand
 
-    async def find(self, criteria: LogCriteria) -> list[Json]:
+    def find(self, criteria: LogCriteria) -> Answer:
         """The matching logs of one block or of a range, whose ends default to ``latest``. Raises RpcError."""
+        chain, wanted = self._chain, criteria.wanted
         if criteria.block_hash is not None:
-            header = self._chain.header_by_hash(criteria.block_hash)
-            if header is None or self._chain.contents_of(criteria.block_hash) is None:
+            header = chain.header_by_hash(criteria.block_hash)
+            if header is None or chain.store.database.get_part(schema.receipts(header.hash), 0, 0) is None:
                 raise refused("unknown block")
-            blocks: Iterator[list[FoundLog]] = map(self._chain.logs_of_block, [header], [criteria.wanted])
-        elif self._on_demand and self._height(criteria.first) > min(
-            self._height(criteria.last), self._chain.head.number
-        ):
-            return []
-        else:
-            blocks = self._chain.search_logs(*self.range_of(criteria), criteria.wanted)
-        return await self._lane.run(self._encoded, blocks, self._lane.deadline())
-
-    def range_of(self, criteria: LogCriteria) -> tuple[int, int]:
-        """The first and last height to search. Raises RpcError."""
-        head = self._chain.head.number
+            return self._in_few([header], wanted)
         first, last = self._height(criteria.first), self._height(criteria.last)
+        if self._on_demand:
+            last = min(last, chain.head.number)
+            if first > last:
+                return []
+        self._check_range(first, last)
+        if last - first < INLINE_POLL_BLOCKS_MAX:
+            return self._in_few(filter(None, map(chain.header_by_number, range(first, last + 1))), wanted)
+        return self._in_lane(chain.blocks_with_logs(first, last, wanted), wanted)
+
+    def _check_range(self, first: int, last: int) -> None:
         if first > last:
             raise invalid_params("invalid block range params")
-        if self._on_demand:
-            last = min(last, head)
-        if last > head:
+        if last > self._chain.head.number:
             raise invalid_params("block range extends beyond current head block")
         lowest = self._chain.blocks_from
         if lowest and first < lowest and last > 0:
@@ -73,23 +116,39 @@ class LogSearch:
             raise refused(f"blocks below {lowest} are not available: this node joined by fast sync")
         if last - first >= self._limits.log_blocks_max:
             raise RpcError(LIMIT_EXCEEDED, f"block range is larger than {self._limits.log_blocks_max} blocks")
-        return first, last
 
     def _height(self, end: BlockNumber | None) -> int:
         """The height of one end of the range. ``pending`` means the head: the pending block is not searched."""
         return self._blocks.number(Tag.LATEST if end is None or end is Tag.PENDING else end)
 
-    def _encoded(self, blocks: Iterator[list[FoundLog]], deadline: Deadline) -> list[Json]:
-        """The logs as JSON. ``blocks`` searches one block after the other."""
-        answer: list[Json] = []
-        size = 0
-        for found in blocks:
+    def _in_few(self, headers: Iterable[Header], wanted: LogFilter) -> Answer:
+        """Most requests poll a few new blocks, which takes less time than passing them to the worker thread."""
+        with_logs = [header for header in headers if header.logs_bloom != EMPTY_BLOOM]
+        if not with_logs:
+            return []
+        blocks = (BlockSummary(one.number, one.hash, one.timestamp) for one in wanted.may_be_in(with_logs))
+        if are_small(*with_logs) and sum(map(len, wanted.groups())) <= INLINE_ALTERNATIVES_MAX:
+            return self._search([blocks], wanted, self._lane.deadline())
+        return self._in_lane([blocks], wanted)
+
+    async def _in_lane(self, sections: Iterable[Iterable[BlockSummary]], wanted: LogFilter) -> Logs:
+        return await self._lane.run(self._search, sections, wanted, self._lane.deadline())
+
+    def _search(self, sections: Iterable[Iterable[BlockSummary]], wanted: LogFilter, deadline: Deadline) -> Logs:
+        """Raises RpcError at a limit."""
+        answer: Logs = []
+        reader, limits = LogReader(self._chain.store.database, wanted), self._limits
+        logs_left, bytes_left = limits.logs_max, limits.log_bytes_max
+        for blocks in sections:
             deadline.check()
-            if len(answer) + len(found) > self._limits.logs_max:
-                raise RpcError(LIMIT_EXCEEDED, f"query returned more than {self._limits.logs_max} results")
-            size += sum(len(item.log.data) for item in found)
-            if size > self._limits.log_bytes_max:
-                problem = f"query returned more than {self._limits.log_bytes_max} bytes of log data"
-                raise RpcError(LIMIT_EXCEEDED, problem)
-            answer += map(encoded_log, found)
+            for block in blocks:
+                deadline.check()
+                count, size, text = reader.read(block, logs_left, bytes_left)
+                logs_left, bytes_left = logs_left - count, bytes_left - size
+                if logs_left < 0:
+                    raise RpcError(LIMIT_EXCEEDED, f"query returned more than {limits.logs_max} results")
+                if bytes_left < 0:
+                    raise RpcError(LIMIT_EXCEEDED, f"query returned more than {limits.log_bytes_max} bytes of log data")
+                if count:
+                    answer.append(orjson.Fragment(text))
         return answer

@@ -11,18 +11,19 @@ from __future__ import annotations
 
 import inspect
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from dataclasses import replace
 from functools import cache, wraps
 from inspect import iscoroutine
 from types import NoneType
-from typing import Annotated, Any, Final, TypeVar, get_args, get_origin
+from typing import Annotated, Any, Final, TypeVar, cast, get_args, get_origin
 
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.rpc.errors import invalid_params
 from evmesh.node.rpc.parameters import SCALAR_PARSERS, Parser, block_hash, parse
 
 F = TypeVar("F", bound=Callable[..., Any])
+T = TypeVar("T")
 Json = dict[str, Any]
 
 _REQUIRED: Final = inspect.Parameter.empty
@@ -71,6 +72,11 @@ class Method:
         return arguments
 
 
+async def awaited(result: T | Coroutine[Any, Any, T]) -> T:
+    """The value of a method, which returns a coroutine only if it has to wait."""
+    return cast("T", await result if iscoroutine(result) else result)
+
+
 class MethodTable(dict[str, Method]):
     """Methods by name."""
 
@@ -98,8 +104,7 @@ class MethodTable(dict[str, Method]):
         def register(function: F) -> F:
             @wraps(function)
             async def run_for_hardhat(api: Any, *arguments: Any) -> Any:
-                answer = function(api, *arguments)
-                answer = await answer if iscoroutine(answer) else answer
+                answer = await awaited(function(api, *arguments))
                 return True if answer is None else answer
 
             @wraps(function)

@@ -6,7 +6,7 @@ Only used on chains on top of another chain's state.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -21,7 +21,8 @@ from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.rpc.api import Api
 from evmesh.node.rpc.eth_state import get_proof
 from evmesh.node.rpc.log_criteria import LogCriteria
-from evmesh.node.rpc.methods import Json, Method
+from evmesh.node.rpc.log_search import Answer
+from evmesh.node.rpc.methods import Json, Method, awaited
 from evmesh.node.rpc.parameters import BlockHash, BlockId, StorageKey, Tag
 from evmesh.node.state.pinned import NotHere
 from evmesh.node.state.view import account_key
@@ -192,8 +193,7 @@ class OlderBlocks:
             known = await self._fetched(*question)
         if known is not None:
             return await self._fetched(name, words)
-        value = own()
-        return await value if iscoroutine(value) else value
+        return await awaited(own())
 
     async def _or_older(self, value: Any, waits: bool, name: str, words: list[Any]) -> Any:
         """Our own answer; else the other chain's, where it can be had."""
@@ -216,5 +216,5 @@ class OlderBlocks:
             return self._pinned.answer(name, words)
 
     @staticmethod
-    async def _joined(older: list[Json], ours: Awaitable[list[Json]]) -> list[Json]:
-        return [*older, *await ours]
+    async def _joined(older: list[Json], ours: Answer) -> list[Any]:
+        return [*older, *await awaited(ours)]

@@ -24,6 +24,7 @@ EXPORTS: Final = {
     "run_message": "interpreter.calls",
     "run_order": "interpreter.orders",
     "logs_bloom": "runtime.log_objects",
+    "search_logs": "runtime.log_search",
     "recover_signer": "runtime.signers",
     "recover_sender": "runtime.signers",
     "find_jumps": "runtime.world",

@@ -20,7 +20,7 @@ from evmesh.node.primitives import rlp
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.trie import ordered_root
 from evmesh.node.trie.compiled import FindValue, UpdateTrie
-from evmesh.node.types import receipts
+from evmesh.node.types import compiled_logs, receipts
 
 ROOM_BYTES: Final = 64 * 1024
 """Longer encodings are made in Python: they contain few and large items."""
@@ -101,6 +101,7 @@ class ObjectFunctions(NamedTuple):
     recover_signer: secp256k1.RecoverSigner
     recover_sender: Callable[[bytes], Address | None]
     run_order: RunOrder
+    search_logs: compiled_logs.SearchLogs
 
 
 def functions(loaded: LoadedObject) -> ObjectFunctions:
@@ -137,6 +138,7 @@ def functions(loaded: LoadedObject) -> ObjectFunctions:
         _function(loaded, "recover_signer", state, _SEVERAL_ARGUMENTS),
         _function(loaded, "recover_sender", state, _ONE_ARGUMENT),
         _function(loaded, "run_order", state, _SEVERAL_ARGUMENTS),
+        _function(loaded, "search_logs", state, _SEVERAL_ARGUMENTS),
     )
 
 

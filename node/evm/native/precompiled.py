@@ -13,7 +13,7 @@ from evmesh.node.evm.native.object_file import LoadedObject, NativeUnavailable
 from evmesh.node.primitives import records, rlp
 from evmesh.node.runtime.platform import system
 from evmesh.node.trie import compiled, ordered_root
-from evmesh.node.types import receipts, transactions
+from evmesh.node.types import compiled_logs, receipts, transactions
 
 
 def hand_over(loaded: LoadedObject) -> None:
@@ -27,6 +27,7 @@ def hand_over(loaded: LoadedObject) -> None:
             ordered_root.use(functions.list_root)
             records.use(functions.read_record)
             receipts.use(functions.logs_bloom)
+            compiled_logs.use(functions.search_logs)
             secp256k1.use(functions.recover_signer)
             transactions.use(functions.recover_sender)
             compiled.use(functions.find_value, functions.update_trie)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import ctypes
 import functools
+import mmap
 import os
 from pathlib import Path
 from typing import Final
@@ -33,8 +34,13 @@ def mapped_bytes() -> int:
     """The bytes of mapped files that are in memory and count for this process; 0 if the system does not tell."""
     if not system.HAS_PROC:
         return 0
-    with open("/proc/self/statm", "rb", buffering=0) as file:
-        return int(file.read().split()[2]) * os.sysconf("SC_PAGE_SIZE")
+    return int(os.pread(_statm(os.getpid()), 256, 0).split()[2]) * mmap.PAGESIZE
+
+
+@functools.cache
+def _statm(pid: int) -> int:
+    """The file stays open, because opening it takes much longer than reading it. A fork needs its own."""
+    return os.open("/proc/self/statm", os.O_RDONLY)
 
 
 def let_go(data_file: Path, resident_max: int) -> int:

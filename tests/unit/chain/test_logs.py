@@ -10,8 +10,7 @@ import pytest
 from evmesh.node.chain import blooms, excerpts, logs
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.genesis import genesis_from_json
-from evmesh.node.chain.logs import LogFilter, LogSearch
-from evmesh.node.chain.store import ChainStore
+from evmesh.node.chain.logs import LogFilter, logs_in_database
 from evmesh.node.primitives.scalars import Address
 from evmesh.node.storage import schema
 from evmesh.node.storage.database import Batch
@@ -35,13 +34,14 @@ def _log(nonce: int, topic: int, sender: int = 0) -> Transaction:
     return transfer(sender, nonce, to=LOGGER, value=0, data=topic.to_bytes(32, "big"), gas_limit=60_000)
 
 
+def _search(chain, first, last, wanted):
+    blocks = [block for section in chain.blocks_with_logs(first, last, wanted) for block in section]
+    return [found for block in blocks for found in logs_in_database(chain.store.database, block, wanted)]
+
+
 def _found(chain: Chain, first: int, last: int, wanted: LogFilter) -> list[tuple[int, int, int]]:
     """Height, index of the transaction and of the log."""
-    return [
-        (log.block.number, log.transaction_index, log.log_index)
-        for found in chain.search_logs(first, last, wanted)
-        for log in found
-    ]
+    return [(log.block.number, log.transaction_index, log.log_index) for log in _search(chain, first, last, wanted)]
 
 
 def _topic(number: int) -> LogFilter:
@@ -144,9 +144,7 @@ def _random_logs(chance, nonce):
     return replace(transfer(0, nonce, data=code, gas_limit=200_000, **fees), to=None).signed_by(key(0))
 
 
-@pytest.mark.parametrize("cached_max", [0, 20, 10_000])
-async def test_a_search_finds_the_same_as_a_look_at_each_log(chain, monkeypatch, cached_max):
-    monkeypatch.setattr(logs, "CACHED_BY_SEARCH_MAX", cached_max)
+async def test_a_search_finds_the_same_as_a_look_at_each_log(chain, monkeypatch):
     monkeypatch.setattr(blooms, "SECTION_BLOCKS", 4)
     monkeypatch.setattr(excerpts, "TRANSACTIONS_MIN", 4)
     chance, nonces, all_logs = random.Random(1), iter(range(100)), []
@@ -157,7 +155,7 @@ async def test_a_search_finds_the_same_as_a_look_at_each_log(chain, monkeypatch,
             (log, block.number, block.hash, block.header.timestamp, at, block.transactions[at].hash, log_index)
             for log_index, (log, at) in enumerate(in_block)
         ]
-    search, total = LogSearch(ChainStore(chain.store.database)), 0
+    total = 0
     for _ in range(300):
         addresses = tuple(row[0].address for row in chance.sample(all_logs, chance.choice((0, 0, 1, 5, 12))))
         topics = tuple(tuple(chance.sample(WORDS, chance.randrange(4))) for _ in range(chance.randrange(4)))
@@ -170,7 +168,9 @@ async def test_a_search_finds_the_same_as_a_look_at_each_log(chain, monkeypatch,
             and len(log.topics) >= len(topics)
             if all(topic in (wanted or WORDS) for topic, wanted in zip(log.topics, topics, strict=False))
         ]
-        found = [item for some in search.find(first, last, LogFilter(addresses, topics)) for item in some]
+        wanted, headers = LogFilter(addresses, topics), map(chain.header_by_number, range(first, last + 1))
+        found = _search(chain, first, last, wanted)
+        assert [_row(log) for header in headers for log in chain.logs_of_block(header, wanted)] == expected
         assert list(map(_row, found)) == expected
         total += len(found)
     assert total > 500
@@ -181,14 +181,12 @@ def _row(found):
     return found.log, *block, found.transaction_index, found.transaction_hash, found.log_index
 
 
-async def test_a_long_search_caches_few_blocks_and_decodes_only_matches_of_the_others(chain, monkeypatch):
-    monkeypatch.setattr(logs, "CACHED_BY_SEARCH_MAX", 10)
-    blocks = [await advance(chain, _log(nonce, 1000), _log(nonce + 1, 2000)) for nonce in range(0, 10, 2)]
-    store, decoded, decode = ChainStore(chain.store.database), [], logs.decode_own_logs
+async def test_a_search_decodes_only_the_receipts_that_may_match(chain, monkeypatch):
+    await advance(chain, _log(0, 1000), _log(1, 2000))
+    decoded, decode = [], logs.decode_own_logs
     monkeypatch.setattr(logs, "decode_own_logs", lambda data: decoded.append(data) or decode(data))
-    assert sum(map(len, LogSearch(store).find(0, 5, _topic(2000)))) == 5
-    assert [store.is_cached(block.hash) for block in blocks] == [True, True, False, False, False]
-    assert len(decoded) == 3
+    assert _found(chain, 0, 1, _topic(2000)) == [(1, 1, 1)]
+    assert len(decoded) == 1
 
 
 async def test_bloom_filters_exclude_blocks(chain):
@@ -200,8 +198,7 @@ async def test_bloom_filters_exclude_blocks(chain):
 
 
 @pytest.mark.parametrize("entry", [schema.receipts, schema.body])
-async def test_a_block_that_is_deleted_during_a_search_has_no_logs(chain, monkeypatch, entry):
-    monkeypatch.setattr(logs, "CACHED_BY_SEARCH_MAX", 0)
+async def test_a_block_that_is_deleted_during_a_search_has_no_logs(chain, entry):
     gone = await advance(chain, _log(0, 1))
     await advance(chain, _log(1, 1))
     batch = Batch()
