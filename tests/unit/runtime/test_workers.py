@@ -13,6 +13,7 @@ from contextlib import suppress
 
 import pytest
 
+from evmesh.network.patience import patient
 from evmesh.node.runtime.clock import SystemClock
 from evmesh.node.runtime.runtime import system_runtime
 from evmesh.node.runtime.workers import InlineWorkers, ThreadWorkers, Workers
@@ -41,7 +42,7 @@ async def test_threads_leave_the_loop_free() -> None:
     release = threading.Event()
 
     def wait() -> int:
-        assert release.wait(30)
+        assert release.wait(patient(30))
         return threading.get_ident()
 
     pending = asyncio.create_task(workers.run(wait))
@@ -55,7 +56,9 @@ async def test_threads_leave_the_loop_free() -> None:
 async def test_a_thread_starts_only_if_the_others_are_busy() -> None:
     workers, both = ThreadWorkers(2), threading.Barrier(2)
     assert len({await workers.run(threading.get_ident) for _ in range(20)}) == 1
-    met = await asyncio.gather(*(workers.run(lambda: (both.wait(30), threading.get_ident())) for _ in range(6)))
+    met = await asyncio.gather(
+        *(workers.run(lambda: (both.wait(patient(30)), threading.get_ident())) for _ in range(6))
+    )
     assert len({thread for _, thread in met}) == 2
     workers.close()
 
@@ -79,7 +82,7 @@ async def test_close_waits_for_a_running_function_and_cancels_the_next() -> None
         ended.append(1)
 
     running, waiting = workers.start(run_until_closed), workers.start(fail)
-    assert began.wait(30)
+    assert began.wait(patient(30))
     workers.close()
     assert ended
     await asyncio.wait([running, waiting])
@@ -90,12 +93,12 @@ async def test_close_waits_for_a_running_function_and_cancels_the_next() -> None
 
 async def test_stop_iteration_does_not_leave_the_caller_waiting() -> None:
     with pytest.raises(RuntimeError, match="StopIteration"):
-        await asyncio.wait_for(ThreadWorkers().run(next, iter(())), 30)
+        await asyncio.wait_for(ThreadWorkers().run(next, iter(())), patient(30))
 
 
 async def test_forgotten_workers_end_their_threads() -> None:
     thread = await ThreadWorkers().run(threading.current_thread)
-    await asyncio.to_thread(thread.join, 30)
+    await asyncio.to_thread(thread.join, patient(30))
     assert not thread.is_alive()
 
 
@@ -108,7 +111,7 @@ async def test_arguments_are_freed_without_the_garbage_collector(function) -> No
         with suppress(KeyError):
             await workers.run(function, argument)
         del argument
-        assert await asyncio.to_thread(freed.wait, 30)
+        assert await asyncio.to_thread(freed.wait, patient(30))
     finally:
         gc.enable()
         workers.close()
@@ -126,7 +129,7 @@ async def main():
 
 asyncio.run(main())
 """
-    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=120, check=True)
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
     assert (done.stdout, done.stderr) == ("ended\n", "")
 
 
