@@ -18,7 +18,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import field, replace
 from types import MethodType
-from typing import Final
+from typing import Final, Literal
 from weakref import ref
 
 from evmesh.node.crypto import secp256k1
@@ -57,6 +57,8 @@ class Authorization:
     y_parity: int
     r: int
     s: int
+    _authority: Address | Literal[False] | None = field(default=False, init=False, repr=False, compare=False)
+    """False until it is recovered. The pool and each execution need it."""
 
     def signing_hash(self) -> Hash32:
         """keccak256(0x05 ‖ rlp([chain_id, address, nonce]))."""
@@ -64,6 +66,11 @@ class Authorization:
 
     def authority(self) -> Address | None:
         """The signer, or None for an invalid signature. s must be low, as in EIP-2."""
+        if self._authority is False:
+            remember(self, "_authority", self._recovered())
+        return self._authority or None
+
+    def _recovered(self) -> Address | None:
         if self.s > secp256k1.HALF_ORDER:
             return None
         try:

@@ -319,3 +319,14 @@ def test_no_key_and_no_raw_bytes_in_a_repr() -> None:
     assert "_raw" not in repr(EIP155_UNSIGNED.signed_by(KEY))
     assert KEY.hex() not in repr(EIP155_UNSIGNED.signed_by(KEY))
     assert transactions.SET_CODE_MAGIC == b"\x05"
+
+
+def test_an_authority_is_recovered_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    key, unsigned = (7).to_bytes(32), Authorization(1, Address(bytes(20)), 0, 0, 0, 0)
+    y_parity, r, s = secp256k1.sign(unsigned.signing_hash(), key)
+    signed, signer = replace(unsigned, y_parity=y_parity, r=r, s=s), secp256k1.address_of_private_key(key)
+    assert (signed.authority(), unsigned.authority()) == (signer, None)
+    assert replace(signed, nonce=1).authority() != signer
+    assert replace(signed) == signed
+    monkeypatch.delattr(secp256k1, "recover_address")
+    assert (signed.authority(), unsigned.authority()) == (signer, None)
