@@ -42,14 +42,16 @@ def update(
     Either all keys of a trie have 32 bytes, or none. Raises MissingNode.
     """
     cache = source if isinstance(source, NodeCache) else NodeCache(source)
-    pairs = sorted(changes)
+    is_new = root == EMPTY_TRIE_ROOT
+    pairs = sorted([pair for pair in changes if pair[1]] if is_new else changes)
     if not pairs:
         return root, {}
     reference = root_reference(root)
-    if functions and reference != EMPTY_REFERENCE and all(len(key) == KEY_BYTES for key, _ in pairs):
+    if functions and all(len(key) == KEY_BYTES for key, _ in pairs):
         made: dict[Hash32, bytes] = {}
         _, update_trie = functions[0]
-        new_root = update_trie(*cache.places(), root, pairs, partial(_in_python, cache, pairs, made), made)
+        in_python = partial(_in_python, cache, pairs, made)
+        new_root = update_trie(*cache.places(), None if is_new else root, pairs, in_python, made)
         if new_root is not None:
             cache.remember(made)
             return new_root, made

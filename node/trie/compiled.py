@@ -19,7 +19,7 @@ Change: TypeAlias = Callable[[bytes, int, int, int], bytes]
 FindValue: TypeAlias = Callable[[Known, Read, bytes, bytes], bytes | None]
 """The value of a key in the trie with this root."""
 UpdateTrie: TypeAlias = Callable[
-    [Known, Known, NodeSource, bytes, list[tuple[bytes, bytes]], Change, dict[Hash32, bytes]], Hash32 | None
+    [Known, Known, NodeSource, bytes | None, list[tuple[bytes, bytes]], Change, dict[Hash32, bytes]], Hash32 | None
 ]
 """The root after sorted changes. The last arguments change what is rare, and get the new nodes. None: use Python."""
 

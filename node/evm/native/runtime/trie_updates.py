@@ -20,7 +20,7 @@ from evmesh.node.evm.native.compiler.intrinsics import (
     scratch,
     store8,
 )
-from evmesh.node.evm.native.compiler.types import Struct, ptr, u8, u64
+from evmesh.node.evm.native.compiler.types import Struct, ptr, size_of, u8, u64
 from evmesh.node.evm.native.runtime.keccak import keccak256
 from evmesh.node.evm.native.runtime.objects import BYTES, COUNT, LIST_ITEMS, Python
 from evmesh.node.evm.native.runtime.rlp_objects import write_length
@@ -53,17 +53,14 @@ class Update(Nodes):
     """Tuples of keys and values. An empty value deletes."""
 
 
-UPDATE_BYTES: Final = 56
-
-
 def update_trie(state: ptr, arguments: ptr, count: u64) -> ptr:
     """The root's hash after changes, or None if Python has to make them.
 
     ``arguments``: two dictionaries of known nodes, a function that returns another node or None, the root's hash, a
-    list of pairs, and ``other`` and ``made`` of an ``Update``.
+    list of pairs, and ``other`` and ``made`` of an ``Update``. A new trie has None as its root, and no deletions.
     """
     python = Python(state + BYTES)
-    update = Update(scratch(UPDATE_BYTES))
+    update = Update(scratch(size_of(Update)))
     update.python = ptr(python)
     update.known = load_pointer(arguments)
     update.older = load_pointer(arguments, 8)
@@ -73,9 +70,14 @@ def update_trie(state: ptr, arguments: ptr, count: u64) -> ptr:
     update.other = load_pointer(arguments, 40)
     update.made = load_pointer(arguments, 48)
     reference: ptr = scratch(REFERENCE_BYTES)
-    store8(reference, 0, 0xA0)
-    copy_bytes(reference + 1, load_pointer(arguments, 24) + BYTES, 32)
-    status: u64 = change_node(update, 0, 0, load64(changes, COUNT), reference)
+    status: u64 = 0
+    if load_pointer(arguments, 24) == python.none:
+        store8(reference, 0, 0x80)
+        status = grow_new(update, 0, 0, load64(changes, COUNT), reference)
+    else:
+        store8(reference, 0, 0xA0)
+        copy_bytes(reference + 1, load_pointer(arguments, 24) + BYTES, 32)
+        status = change_node(update, 0, 0, load64(changes, COUNT), reference)
     if status == FAILED:
         return ptr(0)
     if status == DONE and load8(reference) == 0xA0:
@@ -199,6 +201,13 @@ def read_leaf(node: ptr, key: ptr, depth: u64, leaf: Leaf) -> None:
     leaf.item = item + item_bytes(item)
 
 
+def grow_new(update: Update, depth: u64, first: u64, end: u64, reference: ptr) -> u64:
+    """As ``grow``, without a leaf."""
+    nobody = Leaf(scratch(16))
+    nobody.key = ptr(0)
+    return grow(update, depth, first, end, nobody, reference)
+
+
 def grow(update: Update, depth: u64, first: u64, end: u64, leaf: Leaf, reference: ptr) -> u64:
     """Make the node for new keys and a leaf. Its reference goes to ``reference``."""
     python = Python(update.python)
@@ -222,8 +231,6 @@ def grow(update: Update, depth: u64, first: u64, end: u64, leaf: Leaf, reference
         return write_leaf(update, depth, first, reference)
     references: ptr = scratch(17 * REFERENCE_BYTES)
     target: ptr = references
-    nobody = Leaf(scratch(16))
-    nobody.key = ptr(0)
     nibble: u64 = 0
     while nibble < 16:
         last: u64 = end_of_nibble(update, split, nibble, first, end)
@@ -232,7 +239,7 @@ def grow(update: Update, depth: u64, first: u64, end: u64, leaf: Leaf, reference
         if not is_null(leaf.key) and nibble_of(leaf.key, split) == nibble:
             status = grow(update, split + 1, first, last, leaf, target)
         elif last > first:
-            status = grow(update, split + 1, first, last, nobody, target)
+            status = grow_new(update, split + 1, first, last, target)
         if status != DONE:
             return status
         target = target + item_bytes(target)
@@ -295,9 +302,7 @@ def change_branch(update: Update, node: ptr, depth: u64, first: u64, end: u64, r
         elif length == 1 and last - first == 1:
             status = write_leaf(update, depth + 1, first, below)
         elif length == 1 and deletions_in(update, first, last) == 0:
-            nobody = Leaf(scratch(16))
-            nobody.key = ptr(0)
-            status = grow(update, depth + 1, first, last, nobody, below)
+            status = grow_new(update, depth + 1, first, last, below)
         else:
             status = change_in_python(update, item, length, depth + 1, first, last, below)
         if status != DONE:

@@ -109,6 +109,11 @@ def test_most_deletions_are_compiled_code(monkeypatch, deletions):
     assert changes_in_python(monkeypatch, dict.fromkeys(KEYS, b"\1"), changes) <= deletions // 5
 
 
+@pytest.mark.parametrize("count", [0, 1, 2, 300])
+def test_a_new_trie_is_compiled_code(monkeypatch, count):
+    assert changes_in_python(monkeypatch, {}, dict.fromkeys(KEYS[:count], b"\2") | {KEYS[-1]: b""}) == 0
+
+
 @pytest.mark.parametrize("is_new", [True, False])
 def test_a_node_inside_its_parent_leaves_only_nearby_changes_to_python(monkeypatch, is_new):
     near = KEYS[-1][:5] + bytes(27)
