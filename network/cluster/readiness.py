@@ -109,7 +109,7 @@ def wait_ready(
             log = run.log_file(missing[0])
             lines = _log_tail(run, missing[0])
             raise TimedOut(f"{', '.join(missing)} not ready after {limit.waited:.3g} s", f"see {log}", lines)
-        time.sleep(_POLL_SECONDS)
+        time.sleep(_POLL_SECONDS if limit.waited < 0.5 else 5 * _POLL_SECONDS)  # leave the processor to the nodes
 
 
 def wait_until(condition: Callable[[], bool], seconds: float, what: str) -> None:

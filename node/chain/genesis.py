@@ -294,10 +294,11 @@ def genesis_from_json(document: object) -> Genesis:
         number=_number(root.get("number", 0), "number", U64_MAX),
     )
     blob_gas = (genesis.excess_blob_gas or 0) + (genesis.blob_gas_used or 0)
-    if blob_gas > U64_MAX and genesis.block().header.excess_blob_gas is not None:
+    spec = schedule.spec_at(genesis.number, genesis.timestamp)
+    if blob_gas > U64_MAX and spec.has_in_header("excess_blob_gas"):
         raise GenesisError(f"excessBlobGas plus blobGasUsed: {blob_gas}, but the next header holds at most {U64_MAX}")
     facts = genesis.consensus.facts
-    if facts.votes_in_header and genesis.block().header.parent_beacon_block_root is None:
+    if facts.votes_in_header and not spec.has_in_header("parent_beacon_block_root"):
         raise GenesisError(
             f"config.evmesh.engine: {facts.name} needs parentBeaconBlockRoot (EIP-4788) in every header, because "
             f"blocks commit to votes by it: let that fork begin with block 0, or use engine {BFT.name}"

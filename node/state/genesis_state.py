@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import field
 
-from evmesh.node.crypto.hashes import EMPTY_KECCAK, keccak256
+from evmesh.node.crypto.hashes import EMPTY_KECCAK, EMPTY_TRIE_ROOT, keccak256
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.state.account import Account
 from evmesh.node.state.commit import CommitResult
 from evmesh.node.state.view import account_key, slot_key
+from evmesh.node.trie import compiled
+from evmesh.node.trie.batch_update import update
 from evmesh.node.trie.sorted_build import build_sorted
 
 
@@ -32,12 +34,20 @@ def state_from_alloc(alloc: Mapping[Address, GenesisAccount]) -> CommitResult:
     leaves: list[tuple[bytes, bytes]] = []
     for address, entry in alloc.items():
         slots = [(slot_key(slot), rlp.encode_int(value)) for slot, value in entry.storage.items() if value]
-        storage_root = build_sorted(sorted(slots), nodes.__setitem__)
+        storage_root = _new_trie(slots, nodes) if slots else EMPTY_TRIE_ROOT
         code_hash = EMPTY_KECCAK
         if entry.code:
             code_hash = keccak256(entry.code)
             codes[code_hash] = entry.code
         account = Account(entry.nonce, entry.balance, storage_root, code_hash)
         leaves.append((account_key(address), account.encode()))
-    root = build_sorted(sorted(leaves), nodes.__setitem__)
-    return CommitResult(root, nodes, codes)
+    return CommitResult(_new_trie(leaves, nodes), nodes, codes)
+
+
+def _new_trie(pairs: Iterable[tuple[bytes, bytes]], nodes: dict[Hash32, bytes]) -> Hash32:
+    """Add the trie's nodes to ``nodes``, and return its root."""
+    if not compiled.functions:
+        return build_sorted(sorted(pairs), nodes.__setitem__)  # in Python this is the quicker way
+    root, made = update(EMPTY_TRIE_ROOT, lambda node_hash: None, pairs)
+    nodes.update(made)
+    return root

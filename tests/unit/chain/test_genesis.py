@@ -132,3 +132,10 @@ def test_balances_beyond_64_bits_are_exact() -> None:
 def test_blob_gas_that_would_not_fit_into_the_next_header_is_refused() -> None:
     with pytest.raises(GenesisError, match="excessBlobGas plus blobGasUsed"):
         genesis_from_json(genesis_json(excessBlobGas=hex(2**64 - 1), blobGasUsed=hex(2**32)))
+
+
+def test_reading_a_genesis_does_not_build_its_state() -> None:
+    """That takes most of the time for a large file, and the command that checks the file does not need it."""
+    document = genesis_json()
+    document["config"]["evmesh"] = {"engine": "pos"}
+    assert not genesis_from_json(document)._state

@@ -202,10 +202,13 @@ def read_leaf(node: ptr, key: ptr, depth: u64, leaf: Leaf) -> None:
 
 
 def grow_new(update: Update, depth: u64, first: u64, end: u64, reference: ptr) -> u64:
-    """As ``grow``, without a leaf."""
+    """As ``grow``, at a place without a node: ``reference`` is empty."""
     nobody = Leaf(scratch(16))
     nobody.key = ptr(0)
-    return grow(update, depth, first, end, nobody, reference)
+    status: u64 = grow(update, depth, first, end, nobody, reference)
+    if status != REFUSED:
+        return status
+    return change_in_python(update, reference, 1, depth, first, end, reference)
 
 
 def grow(update: Update, depth: u64, first: u64, end: u64, leaf: Leaf, reference: ptr) -> u64:

@@ -14,6 +14,8 @@ from evmesh.node.crypto.hashes import EMPTY_TRIE_ROOT, keccak256
 from evmesh.node.evm.native import object_file, object_functions
 from evmesh.node.evm.native.machine import load_machine
 from evmesh.node.primitives.scalars import Hash32
+from evmesh.node.state import genesis_state
+from evmesh.node.state.genesis_state import GenesisAccount
 from evmesh.node.trie import batch_update, compiled
 from evmesh.node.trie.batch_update import update
 from evmesh.node.trie.node_cache import NodeCache
@@ -112,6 +114,20 @@ def test_most_deletions_are_compiled_code(monkeypatch, deletions):
 @pytest.mark.parametrize("count", [0, 1, 2, 300])
 def test_a_new_trie_is_compiled_code(monkeypatch, count):
     assert changes_in_python(monkeypatch, {}, dict.fromkeys(KEYS[:count], b"\2") | {KEYS[-1]: b""}) == 0
+
+
+def test_a_new_trie_with_a_node_inside_its_parent_is_mostly_compiled_code(monkeypatch):
+    assert changes_in_python(monkeypatch, {}, dict.fromkeys([*KEYS, KEYS[0][:9] + bytes(23)], b"\2")) == 2
+
+
+def test_a_genesis_state_is_compiled_code(monkeypatch):
+    alloc = {key[:20]: GenesisAccount(1, storage=dict(enumerate(range(key[0] % 9)))) for key in KEYS[:100]}
+    choose(native=False)
+    expected = genesis_state.state_from_alloc(alloc)
+    choose(native=True)
+    monkeypatch.delattr(batch_update, "_Batch")
+    monkeypatch.delattr(genesis_state, "build_sorted")
+    assert genesis_state.state_from_alloc(alloc) == expected
 
 
 @pytest.mark.parametrize("is_new", [True, False])
