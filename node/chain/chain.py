@@ -18,7 +18,7 @@ from evmesh.node.chain.feed import Feed
 from evmesh.node.chain.genesis import Genesis
 from evmesh.node.chain.ground import Ground
 from evmesh.node.chain.head import Head, Step
-from evmesh.node.chain.logs import FoundLog, LogFilter, logs_of_block
+from evmesh.node.chain.logs import LogFilter
 from evmesh.node.chain.payloads import Payloads, PayloadStatus
 from evmesh.node.chain.pinned_facts import PinnedFacts
 from evmesh.node.chain.pruning import StatePruner
@@ -422,10 +422,6 @@ class Chain:
     def blocks_with_logs(self, first: int, last: int, wanted: LogFilter) -> Iterator[list[BlockSummary]]:
         """For each section of the canonical blocks ``first..last``, yield those that may have matching logs."""
         return self._blooms.find(first, last, wanted.groups())
-
-    def logs_of_block(self, header: Header, wanted: LogFilter) -> list[FoundLog]:
-        """Matching logs of one stored block."""
-        return logs_of_block(self.store, header, wanted)
 
 
 def _open(store: ChainStore, genesis: Genesis, log: Log) -> tuple[Header, Header, Header]:

@@ -1,6 +1,6 @@
 """A block's transactions and receipts, for those who read only some of them.
 
-Decoding a full block takes a tenth of a second and 12 MB, but most clients want one receipt, the hashes, or a few logs.
+Decoding a full block takes a tenth of a second and 12 MB, but most clients want one receipt, or the hashes.
 So a large block from the database stays encoded, and each item is decoded when it is read.
 """
 
@@ -20,8 +20,6 @@ from evmesh.node.types.blocks import Block, Header, split_body
 from evmesh.node.types.receipts import Receipt, decode_own_receipt, gas_and_log_count, split_own_receipts
 from evmesh.node.types.transactions import Transaction, encoding_in, from_block_item, restore_senders
 
-ALTERNATIVES_MAX: Final = 8
-"""Searching an encoded receipt for more addresses or topics takes longer than decoding it."""
 TRANSFER_BYTES: Final = 1_024
 """The memory of a decoded transfer."""
 LOG_BYTES: Final = 300
@@ -40,22 +38,6 @@ def weight(transactions: Sequence[Transaction], receipts: Sequence[Receipt] = ()
 def packed_weight(body: bytes, receipts: bytes, transaction_count: int = 0) -> int:
     """The size of an encoded block in a cache, in transfers. Without ``transaction_count`` it is a lower bound."""
     return max(transaction_count, (len(body) + len(receipts)) // TRANSFER_BYTES)
-
-
-def receipts_with(receipts: Sequence[bytes], groups: Iterable[Sequence[bytes]]) -> Sequence[int]:
-    """The indexes of the encoded receipts that have the bytes of an address or topic of each group, in any place."""
-    indexes: Sequence[int] = range(len(receipts))
-    for group in groups:
-        if 0 < len(group) <= ALTERNATIVES_MAX:
-            parts = map(_distinctive_part, group)
-            indexes = sorted({index for part in parts for index in indexes if receipts[index].find(part) >= 0})
-    return indexes
-
-
-def _distinctive_part(entry: bytes) -> bytes:
-    """A topic without its padding, unless too little is left. Searching receipts for zeros is slow."""
-    part = entry.strip(b"\0")
-    return part if len(part) >= 8 else entry
 
 
 class Contents:
@@ -93,18 +75,6 @@ class Contents:
     def logs_before(self) -> list[int]:
         """For each receipt the number of logs in the earlier ones."""
         return self._before[1]
-
-    def may_have(self, groups: Sequence[Sequence[bytes]]) -> Iterable[int]:
-        """The indexes of the receipts that may have an address or topic of each group. Callers must check the logs."""
-        if not groups or len(self.receipts) == 1:
-            return range(len(self.receipts))
-        first = frozenset(groups[0])
-        return {
-            index: None
-            for index, receipt in enumerate(self.receipts)
-            for log in receipt.logs
-            if log.address in first or not first.isdisjoint(log.topics)
-        }
 
     @cached_property
     def _before(self) -> tuple[list[int], list[int]]:
@@ -157,10 +127,6 @@ class PackedContents(Contents):
     def logs_before(self) -> list[int]:
         """For each receipt the number of logs in the earlier ones. Without offsets this decodes all receipts."""
         return self._before[1] if self._offsets is None else logs_before_each(self._offsets)
-
-    def may_have(self, groups: Sequence[Sequence[bytes]]) -> Iterable[int]:
-        """The indexes of the receipts that have the bytes of an address or topic of each group."""
-        return receipts_with(self._receipts, groups)
 
     def _gas_and_log_counts(self) -> Iterable[tuple[int, int]]:
         return map(gas_and_log_count, self._receipts)

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Sequence
 from itertools import accumulate
+from typing import Final, TypeAlias
 
 from evmesh.node.chain.blooms import BlockSummary
-from evmesh.node.chain.contents import receipts_with
 from evmesh.node.chain.excerpts import logs_before_each
-from evmesh.node.chain.store import ChainStore
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.frozen import frozen
@@ -19,6 +18,11 @@ from evmesh.node.types.blocks import Header, transactions_in
 from evmesh.node.types.receipts import Log, bloom_bits, decode_own_logs, gas_and_log_count, split_own_receipts
 from evmesh.node.types.transactions import encoding_in
 
+ALTERNATIVES_MAX: Final = 8
+"""Searching an encoded receipt for more addresses or topics takes longer than decoding it."""
+
+StoredBlock: TypeAlias = tuple[Header | BlockSummary, bytes, bytes]
+"""A block with its receipts and its body, as the database has them."""
 Groups = list[tuple[bytes, ...]]
 """Addresses and topics. A matching log has one entry of each group."""
 
@@ -37,13 +41,11 @@ class LogFilter:
         """The filter's groups. Those for an event's arguments come first, because they exclude the most logs."""
         return [group for group in (*self.topics[1:], self.addresses, *self.topics[:1]) if group]
 
-    def may_be_in(self, headers: Iterable[Header]) -> Iterator[Header]:
-        """Yield the headers whose bloom filters have an entry of each group."""
-        groups = [list(map(bloom_bits, group)) for group in self.groups()]
-        for header in headers:
-            bloom = int.from_bytes(header.logs_bloom, "big")
-            if all(any(bloom & bits == bits for bits in group) for group in groups):
-                yield header
+    def may_be_in(self, header: Header) -> bool:
+        """Whether the block has logs, and its bloom filter an entry of each group."""
+        bloom = int.from_bytes(header.logs_bloom, "big")
+        groups = (map(bloom_bits, group) for group in self.groups())
+        return bloom != 0 and all(any(bloom & bits == bits for bits in group) for group in groups)
 
     def matches(self, log: Log) -> bool:
         """Whether the log has one of the addresses and the topics."""
@@ -65,31 +67,21 @@ class FoundLog:
     transaction_index: int
     transaction_hash: Hash32
     block: Header | BlockSummary
-    removed: bool = False
 
 
-def logs_of_block(store: ChainStore, header: Header, wanted: LogFilter) -> list[FoundLog]:
-    """Matching logs of one stored block, in order."""
-    contents = store.contents(header.hash) if any(wanted.may_be_in([header])) else None
-    if contents is None:
-        return []
-    found: list[FoundLog] = []
+def stored_block(database: Database, block: Header | BlockSummary) -> StoredBlock:
+    """Read a block. One that was deleted meanwhile has no receipts."""
+    receipts, body = database.get_many((schema.receipts(block.hash), schema.body(block.hash)))
+    return (block, rlp.EMPTY_LIST, b"") if receipts is None or body is None else (block, receipts, body)
+
+
+def logs_in(stored: StoredBlock, wanted: LogFilter, database: Database) -> list[FoundLog]:
+    """A block's matching logs, in order."""
+    block, encoded, body = stored
+    receipts = split_own_receipts(encoded)
     # a large block fills its bloom filter, and so do transfer logs (EIP-7708): most blocks have few matches or none
-    for index in contents.may_have(wanted.groups()):
-        tx_hash: Hash32 | None = None
-        for log_index, log in enumerate(contents.receipts[index].logs, contents.logs_before[index]):
-            if wanted.matches(log):
-                tx_hash = tx_hash or contents.transactions[index].hash
-                found.append(FoundLog(log, log_index, index, tx_hash, contents.header))
-    return found
-
-
-def logs_in_database(database: Database, block: BlockSummary, wanted: LogFilter) -> list[FoundLog]:
-    """A block's matching logs, read without the cache. Empty if the block was deleted meanwhile."""
-    receipts = split_own_receipts(database.get(schema.receipts(block.hash)) or rlp.EMPTY_LIST)
-    indexes = receipts_with(receipts, wanted.groups())
-    body = database.get(schema.body(block.hash)) if indexes else None
-    if body is None:
+    indexes = _receipts_with(receipts, wanted.groups())
+    if not indexes:
         return []
     transactions = transactions_in(body)
     logs_before = _logs_before(database, block, receipts[: indexes[-1]])
@@ -103,7 +95,23 @@ def logs_in_database(database: Database, block: BlockSummary, wanted: LogFilter)
     return found
 
 
-def _logs_before(database: Database, block: BlockSummary, first_receipts: list[bytes]) -> list[int]:
+def _receipts_with(receipts: Sequence[bytes], groups: Iterable[Sequence[bytes]]) -> Sequence[int]:
+    """The indexes of the encoded receipts that have the bytes of an address or topic of each group, in any place."""
+    indexes: Sequence[int] = range(len(receipts))
+    for group in groups:
+        if 0 < len(group) <= ALTERNATIVES_MAX:
+            parts = map(_distinctive_part, group)
+            indexes = sorted({index for part in parts for index in indexes if receipts[index].find(part) >= 0})
+    return indexes
+
+
+def _distinctive_part(entry: bytes) -> bytes:
+    """A topic without its padding, unless too little is left. Searching receipts for zeros is slow."""
+    part = entry.strip(b"\0")
+    return part if len(part) >= 8 else entry
+
+
+def _logs_before(database: Database, block: Header | BlockSummary, first_receipts: list[bytes]) -> list[int]:
     """The number of logs before each of a block's first receipts, and before the next one."""
     if not first_receipts:
         return [0]

@@ -7,7 +7,7 @@ of a pending transaction. Addresses are lower-case; only the keys of txpool_cont
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from operator import attrgetter
+from functools import lru_cache
 from typing import Final
 
 from evmesh.node.chain.blooms import BlockSummary
@@ -55,16 +55,19 @@ def checksum_address(address: Address) -> str:
 
 # --- blocks -------------------------------------------------------------------------------------
 
-_HEADER_NAMES: Final = [known.json for known in HEADER_FIELDS.values()]
-_HEADER_VALUES: Final = attrgetter(*HEADER_FIELDS)
-
 
 def header(value: Header) -> Json:
     """A header, as in newHeads: a block without size, uncles and transactions."""
-    answer: Json = {"hash": to_data(value.hash)}
-    for name, content in zip(_HEADER_NAMES, _HEADER_VALUES(value), strict=True):
+    return {"hash": to_data(value.hash), **_header_fields(value)}
+
+
+@lru_cache(maxsize=8)  # clients ask for the newest block before each transaction
+def _header_fields(value: Header) -> Json:
+    answer: Json = {}
+    for name, known in HEADER_FIELDS.items():
+        content = getattr(value, name)
         if content is not None:
-            answer[name] = "0x" + content.hex() if isinstance(content, bytes) else to_quantity(content)
+            answer[known.json] = to_quantity(content) if known.form.is_number else to_data(content)
     return answer
 
 
@@ -217,11 +220,12 @@ def log(
     }
 
 
-LOG_TEMPLATE: Final = (
+_LOG_FIELDS: Final = (
     b'{"address":%,"topics":[%],"data":%,"blockNumber":%,"transactionHash":%,"transactionIndex":%,"blockHash":%,'
-    b'"blockTimestamp":%,"logIndex":%,"removed":false}'
+    b'"blockTimestamp":%,"logIndex":%,"removed":'
 )
-"""The same for the compiled search, which writes the values in this order."""
+LOG_TEMPLATES: Final = {False: _LOG_FIELDS + b"false}", True: _LOG_FIELDS + b"true}"}
+"""The same for the compiled search, by ``removed``. It writes the values in this order."""
 
 
 def receipt(block: Contents | Excerpt, index: int, blob_base_fee: Callable[[Header], int | None]) -> Json:

@@ -13,8 +13,11 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Final, Generic, TypeVar
 
+import orjson
+
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.feed import NewHead, News
+from evmesh.node.chain.logs import stored_block
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.primitives.scalars import Address, Hash32
@@ -23,7 +26,8 @@ from evmesh.node.rpc.backend import RpcLimits
 from evmesh.node.rpc.block_lookup import INLINE_TRANSACTIONS_MAX, are_small
 from evmesh.node.rpc.errors import LIMIT_EXCEEDED, RpcError, refused
 from evmesh.node.rpc.log_criteria import LogCriteria
-from evmesh.node.rpc.log_search import INLINE_POLL_BLOCKS_MAX, encoded_log
+from evmesh.node.rpc.log_reader import LogReader, Logs
+from evmesh.node.rpc.log_search import INLINE_POLL_BLOCKS_MAX
 from evmesh.node.rpc.work_lane import Deadline, WorkLane
 from evmesh.node.runtime.runtime import Runtime
 from evmesh.node.txpool.pool import TxPool
@@ -281,17 +285,20 @@ class Filters:
         Also returns the number of blocks that it has searched. It stops early at half of the limit for logs, bytes or
         time, because the last block can add many more.
         """
-        answer: list[Any] = []
-        size = 0
+        answer: Logs = []
+        database = self._chain.store.database
+        reader, count, size = LogReader(database, criteria.wanted), 0, 0
         for searched, item in enumerate(blocks, 1):
             number = item.header.number
             if isinstance(criteria.first, int) and number < criteria.first:
                 continue
             if isinstance(criteria.last, int) and number > criteria.last:
                 continue
-            logs = self._chain.logs_of_block(item.header, criteria.wanted)
-            answer += [encoded_log(log, item.removed) for log in logs]
-            size += sum(len(found.log.data) for found in logs)
-            if 2 * len(answer) >= self._limits.logs_max or 2 * size >= self._limits.log_bytes_max or enough.passed():
+            if criteria.wanted.may_be_in(item.header):
+                logs, data_bytes, text = reader.read(stored_block(database, item.header), removed=item.removed)
+                count, size = count + logs, size + data_bytes
+                if logs:
+                    answer.append(orjson.Fragment(text))
+            if 2 * count >= self._limits.logs_max or 2 * size >= self._limits.log_bytes_max or enough.passed():
                 return answer, searched
         return answer, len(blocks)

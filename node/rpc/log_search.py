@@ -9,21 +9,16 @@ import orjson
 
 from evmesh.node.chain.blooms import BlockSummary
 from evmesh.node.chain.chain import Chain
-from evmesh.node.chain.logs import FoundLog, LogFilter, logs_in_database
-from evmesh.node.rpc import encoding
+from evmesh.node.chain.logs import LogFilter, stored_block
 from evmesh.node.rpc.backend import RpcLimits
 from evmesh.node.rpc.block_lookup import BlockLookup, are_small
-from evmesh.node.rpc.encoding import LOG_TEMPLATE
 from evmesh.node.rpc.errors import LIMIT_EXCEEDED, RpcError, invalid_params, refused
 from evmesh.node.rpc.log_criteria import LogCriteria
-from evmesh.node.rpc.methods import Json
+from evmesh.node.rpc.log_reader import LogReader, Logs
 from evmesh.node.rpc.parameters import BlockNumber, Tag
 from evmesh.node.rpc.work_lane import Deadline, WorkLane
 from evmesh.node.storage import schema
-from evmesh.node.storage.database import Database
-from evmesh.node.types import compiled_logs
 from evmesh.node.types.blocks import Header
-from evmesh.node.types.compiled_logs import LogsAsText
 from evmesh.node.types.receipts import EMPTY_BLOOM
 
 INLINE_POLL_BLOCKS_MAX: Final = 16
@@ -31,46 +26,8 @@ INLINE_POLL_BLOCKS_MAX: Final = 16
 INLINE_ALTERNATIVES_MAX: Final = 32
 """The most addresses and topics of a request that is answered there."""
 
-Logs: TypeAlias = list[orjson.Fragment]
-"""Each item is the text of all logs that were found in one block. As JSON, this is one list of logs."""
+Sections: TypeAlias = Iterable[Iterable[Header | BlockSummary]]
 Answer: TypeAlias = Logs | Coroutine[Any, Any, Logs]
-
-
-def encoded_log(found: FoundLog, removed: bool = False) -> Json:
-    """A log as JSON."""
-    return encoding.log(
-        found.log,
-        found.block,
-        found.transaction_hash,
-        found.transaction_index,
-        found.log_index,
-        removed or found.removed,
-    )
-
-
-class LogReader:
-    """Reads the matching logs of blocks from the database, as JSON. It leaves the cache of blocks to others."""
-
-    def __init__(self, database: Database, wanted: LogFilter) -> None:
-        self._database = database
-        self._wanted = wanted
-        self._packed = compiled_logs.pack_filter(wanted.addresses, wanted.topics)
-
-    def read(self, block: BlockSummary, logs_max: int, bytes_max: int) -> LogsAsText:
-        """Above a limit the text is empty. A block that was deleted meanwhile has no logs."""
-        for search in compiled_logs.functions:
-            receipts, body = self._database.get_many((schema.receipts(block.hash), schema.body(block.hash)))
-            found = search(LOG_TEMPLATE, self._packed, receipts or b"", body or b"", *block, logs_max, bytes_max)
-            if found is not None:
-                return found
-        return self.read_in_python(block, logs_max, bytes_max)
-
-    def read_in_python(self, block: BlockSummary, logs_max: int, bytes_max: int) -> LogsAsText:
-        """As ``read``, without compiled code."""
-        found = logs_in_database(self._database, block, self._wanted)
-        size = sum([len(item.log.data) for item in found])
-        fits = len(found) <= logs_max and size <= bytes_max
-        return len(found), size, orjson.dumps(list(map(encoded_log, found)))[1:-1] if fits else b""
 
 
 class LogSearch:
@@ -126,24 +83,25 @@ class LogSearch:
         with_logs = [header for header in headers if header.logs_bloom != EMPTY_BLOOM]
         if not with_logs:
             return []
-        blocks = (BlockSummary(one.number, one.hash, one.timestamp) for one in wanted.may_be_in(with_logs))
+        blocks = filter(wanted.may_be_in, with_logs)
         if are_small(*with_logs) and sum(map(len, wanted.groups())) <= INLINE_ALTERNATIVES_MAX:
             return self._search([blocks], wanted, self._lane.deadline())
         return self._in_lane([blocks], wanted)
 
-    async def _in_lane(self, sections: Iterable[Iterable[BlockSummary]], wanted: LogFilter) -> Logs:
+    async def _in_lane(self, sections: Sections, wanted: LogFilter) -> Logs:
         return await self._lane.run(self._search, sections, wanted, self._lane.deadline())
 
-    def _search(self, sections: Iterable[Iterable[BlockSummary]], wanted: LogFilter, deadline: Deadline) -> Logs:
+    def _search(self, sections: Sections, wanted: LogFilter, deadline: Deadline) -> Logs:
         """Raises RpcError at a limit."""
         answer: Logs = []
-        reader, limits = LogReader(self._chain.store.database, wanted), self._limits
+        database, limits = self._chain.store.database, self._limits
+        reader = LogReader(database, wanted)
         logs_left, bytes_left = limits.logs_max, limits.log_bytes_max
         for blocks in sections:
             deadline.check()
             for block in blocks:
                 deadline.check()
-                count, size, text = reader.read(block, logs_left, bytes_left)
+                count, size, text = reader.read(stored_block(database, block), logs_left, bytes_left)
                 logs_left, bytes_left = logs_left - count, bytes_left - size
                 if logs_left < 0:
                     raise RpcError(LIMIT_EXCEEDED, f"query returned more than {limits.logs_max} results")

@@ -9,6 +9,7 @@ node closes the connection instead of skipping notifications unnoticed.
 from __future__ import annotations
 
 import asyncio
+import re
 from collections import deque
 from collections.abc import Callable, Iterable
 from enum import StrEnum
@@ -18,6 +19,7 @@ import orjson
 
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.feed import NewHead, News
+from evmesh.node.chain.logs import stored_block
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.primitives.json_rpc import METHOD_NOT_FOUND
@@ -25,7 +27,7 @@ from evmesh.node.rpc import encoding
 from evmesh.node.rpc.backend import RpcLimits
 from evmesh.node.rpc.errors import LIMIT_EXCEEDED, RpcError, refused
 from evmesh.node.rpc.log_criteria import LogCriteria, log_criteria
-from evmesh.node.rpc.log_search import encoded_log
+from evmesh.node.rpc.log_reader import LogReader
 from evmesh.node.rpc.methods import Method, MethodTable
 from evmesh.node.rpc.parameters import AnyJson, ParameterError, parse
 from evmesh.node.runtime.runtime import Runtime
@@ -38,6 +40,8 @@ OUTBOX_MESSAGES_MAX: Final = 16_384
 OUTBOX_BYTES_MAX: Final = 64 * 1024 * 1024
 MESSAGE_OVERHEAD_BYTES: Final = 48
 """What Python needs for a waiting message besides its bytes."""
+LOG_MESSAGE_BYTES_MIN: Final = 400
+_ONE_LOG: Final = re.compile(rb"\{[^}]*\}")
 
 
 class Topic(StrEnum):
@@ -225,10 +229,19 @@ class Broadcast:
             session.notify(key, answer)
 
     def _notify_logs(self, subscribers: list[tuple[Session, str, Subscription]], block: Block, removed: bool) -> None:
-        for session, key, wanted in subscribers:
-            assert wanted.criteria is not None, "log subscriptions have criteria"
-            logs = self._chain.logs_of_block(block.header, wanted.criteria.wanted)
-            session.notify_all(key, (orjson.dumps(encoded_log(found, removed)) for found in logs))
+        database, stored = self._chain.store.database, None
+        for session, key, subscription in subscribers:
+            assert subscription.criteria is not None, "log subscriptions have criteria"
+            wanted = subscription.criteria.wanted
+            if session.outbox.overflowed.is_set() or not wanted.may_be_in(block.header):
+                continue
+            stored = stored or stored_block(database, block.header)
+            count, _, text = LogReader(database, wanted).read(
+                stored, OUTBOX_BYTES_MAX // LOG_MESSAGE_BYTES_MIN, OUTBOX_BYTES_MAX // 2, removed
+            )
+            if count and not text:  # they would not fit even into an empty outbox
+                session.outbox.overflowed.set()
+            session.notify_all(key, (log[0] for log in _ONE_LOG.finditer(text)))
 
     def _on_added(self, tx: Transaction, local: bool) -> None:
         subscribers = self._subscribers(Topic.PENDING) if self._sessions else None

@@ -6,10 +6,10 @@ import weakref
 
 import pytest
 
-from evmesh.node.chain import contents, excerpts, store
+from evmesh.node.chain import excerpts, logs, store
 from evmesh.node.chain.contents import Contents, PackedContents
 from evmesh.node.chain.genesis import genesis_from_json
-from evmesh.node.chain.logs import LogFilter, logs_of_block
+from evmesh.node.chain.logs import LogFilter
 from evmesh.node.chain.store import ChainStore
 from evmesh.node.primitives.scalars import Address
 from evmesh.node.types.receipts import encode_receipts
@@ -66,6 +66,10 @@ async def test_packed_contents_equal_decoded_ones(both):
         assert sum(map(one.gas_used, range(6))) == block.header.gas_used
 
 
+def logs_of_block(reader, header, wanted):
+    return logs.logs_in(logs.stored_block(reader.database, header), wanted, reader.database)
+
+
 @pytest.mark.parametrize(
     ("wanted", "positions", "decoded"),
     [
@@ -78,19 +82,18 @@ async def test_packed_contents_equal_decoded_ones(both):
     ],
 )
 async def test_a_search_decodes_only_receipts_that_may_match(both, monkeypatch, wanted, positions, decoded):
-    writer, reader, block = both
-    read, real = [], contents.decode_own_receipt
-    monkeypatch.setattr(contents, "decode_own_receipt", lambda data: read.append(data) or real(data))
+    _, reader, block = both
+    read, real = [], logs.decode_own_logs
+    monkeypatch.setattr(logs, "decode_own_logs", lambda data: read.append(data) or real(data))
     found = logs_of_block(reader, block.header, wanted)
     assert [(log.transaction_index, log.log_index) for log in found] == positions
-    assert found == logs_of_block(writer, block.header, wanted)
     assert decoded in (None, len(read))
 
 
 @pytest.mark.parametrize("both", [1], indirect=True)
 async def test_a_search_does_not_count_the_logs_of_other_receipts(both, monkeypatch):
     _, reader, block = both
-    monkeypatch.delattr(contents, "gas_and_log_count")
+    monkeypatch.delattr(logs, "gas_and_log_count")
     assert [log.log_index for log in logs_of_block(reader, block.header, LogFilter(topics=((word(3),),)))] == [4]
 
 

@@ -7,10 +7,10 @@ from dataclasses import replace
 
 import pytest
 
-from evmesh.node.chain import blooms, excerpts, logs
+from evmesh.node.chain import blooms, excerpts
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.genesis import genesis_from_json
-from evmesh.node.chain.logs import LogFilter, logs_in_database
+from evmesh.node.chain.logs import LogFilter, logs_in, stored_block
 from evmesh.node.primitives.scalars import Address
 from evmesh.node.storage import schema
 from evmesh.node.storage.database import Batch
@@ -36,7 +36,11 @@ def _log(nonce: int, topic: int, sender: int = 0) -> Transaction:
 
 def _search(chain, first, last, wanted):
     blocks = [block for section in chain.blocks_with_logs(first, last, wanted) for block in section]
-    return [found for block in blocks for found in logs_in_database(chain.store.database, block, wanted)]
+    return _logs_of(chain.store.database, blocks, wanted)
+
+
+def _logs_of(database, blocks, wanted):
+    return [found for block in blocks for found in logs_in(stored_block(database, block), wanted, database)]
 
 
 def _found(chain: Chain, first: int, last: int, wanted: LogFilter) -> list[tuple[int, int, int]]:
@@ -170,7 +174,7 @@ async def test_a_search_finds_the_same_as_a_look_at_each_log(chain, monkeypatch)
         ]
         wanted, headers = LogFilter(addresses, topics), map(chain.header_by_number, range(first, last + 1))
         found = _search(chain, first, last, wanted)
-        assert [_row(log) for header in headers for log in chain.logs_of_block(header, wanted)] == expected
+        assert list(map(_row, _logs_of(chain.store.database, filter(wanted.may_be_in, headers), wanted))) == expected
         assert list(map(_row, found)) == expected
         total += len(found)
     assert total > 500
@@ -179,14 +183,6 @@ async def test_a_search_finds_the_same_as_a_look_at_each_log(chain, monkeypatch)
 def _row(found):
     block = found.block.number, found.block.hash, found.block.timestamp
     return found.log, *block, found.transaction_index, found.transaction_hash, found.log_index
-
-
-async def test_a_search_decodes_only_the_receipts_that_may_match(chain, monkeypatch):
-    await advance(chain, _log(0, 1000), _log(1, 2000))
-    decoded, decode = [], logs.decode_own_logs
-    monkeypatch.setattr(logs, "decode_own_logs", lambda data: decoded.append(data) or decode(data))
-    assert _found(chain, 0, 1, _topic(2000)) == [(1, 1, 1)]
-    assert len(decoded) == 1
 
 
 async def test_bloom_filters_exclude_blocks(chain):

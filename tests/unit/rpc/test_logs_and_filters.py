@@ -134,6 +134,17 @@ async def test_only_small_searches_run_on_the_event_loop(logged: Any, rpc: Any, 
     assert not logged.chain.store.is_cached(large)
 
 
+async def test_a_poll_adds_up_the_logs_of_its_blocks(rpc: Any) -> None:
+    devnet = rpc.make_devnet(replace(RpcLimits(), logs_max=4))
+    everything = await devnet.ask("eth_newFilter", {})
+    in_the_bloom_only = await devnet.ask("eth_newFilter", {"topics": [None, "0x" + rpc.TOPIC.hex()]})
+    for value in (1, 2, 3):
+        await emit(devnet, rpc, value)
+    assert [values(await devnet.ask("eth_getFilterChanges", everything)) for _ in range(2)] == [[1, 2], [3]]
+    assert await devnet.ask("eth_getFilterChanges", in_the_bloom_only) == []
+    devnet.backend.runtime.workers.close()
+
+
 async def test_filters_tell_what_is_new(logged: Any, rpc: Any) -> None:
     blocks = await logged.ask("eth_newBlockFilter")
     pending = await logged.ask("eth_newPendingTransactionFilter")

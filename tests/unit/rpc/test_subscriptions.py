@@ -130,6 +130,19 @@ async def test_a_quick_reader_gets_all_logs_of_a_block_with_very_many(connected:
     assert [int(one["params"]["result"]["logIndex"], 16) for one in told] == list(range(count * each))
 
 
+async def test_logs_that_cannot_fit_end_the_connection(connected: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    devnet, socket, _ = connected
+    await call(socket, "eth_subscribe", "logs", {})
+    await call(socket, "eth_subscribe", "newHeads")
+    monkeypatch.setattr(subscriptions, "OUTBOX_BYTES_MAX", 10_000)
+    for count in (1, 30, 0):
+        await devnet.send(devnet.signed(to=None, gas_limit=500_000, data=operation(Opcode.LOG0, 0, 0) * count))
+        await devnet.mine()
+    messages = [await socket.receive() for _ in range(4)]
+    assert len(messages[1].data) >= subscriptions.LOG_MESSAGE_BYTES_MIN, "the shortest log"
+    assert 1013 in [message.data for message in messages]
+
+
 def test_many_small_logs_take_no_more_memory_than_the_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(subscriptions, "OUTBOX_BYTES_MAX", 1_000_000)
     logs = [bytes(500)] * 1_900

@@ -9,13 +9,12 @@ import sys
 import pytest
 
 from evmesh.node.chain.blooms import BlockSummary
-from evmesh.node.chain.logs import LogFilter
+from evmesh.node.chain.logs import LogFilter, stored_block
 from evmesh.node.evm.native import object_file, object_functions
 from evmesh.node.primitives import rlp
-from evmesh.node.rpc.encoding import LOG_TEMPLATE
-from evmesh.node.rpc.log_search import LogReader
-from evmesh.node.storage import schema
-from evmesh.node.storage.database import Batch, MemoryDatabase
+from evmesh.node.rpc.encoding import LOG_TEMPLATES
+from evmesh.node.rpc.log_reader import LogReader
+from evmesh.node.storage.database import MemoryDatabase
 from evmesh.node.types import compiled_logs
 from evmesh.node.types.receipts import EMPTY_BLOOM, Log, Receipt, encode_receipts
 from tests.unit.evm.native.compiling import needs_llvm
@@ -54,14 +53,6 @@ def drawn_group(chance, entries):
     return (*chance.choices(entries, k=chance.choice((0, 0, 1, 3, 8))), *others)
 
 
-def stored(block, receipts, body):
-    database, batch = MemoryDatabase(), Batch()
-    batch.put(schema.receipts(block.hash), receipts)
-    batch.put(schema.body(block.hash), body)
-    database.write(batch, durable=False)
-    return database
-
-
 @pytest.mark.parametrize("seed", range(3))
 def test_both_find_and_write_the_same(search, seed):
     chance, total = random.Random(seed), 0
@@ -71,11 +62,12 @@ def test_both_find_and_write_the_same(search, seed):
         values = drawn_block(chance, chance.choice((0, 1, 3, 40)))
         topics = tuple(drawn_group(chance, WORDS) for _ in range(chance.randrange(5)))
         wanted = LogFilter(drawn_group(chance, ADDRESSES), topics)
-        read = LogReader(stored(block, *values), wanted).read_in_python
-        count, size, _ = read(block, 0, 0)
+        read, removed = LogReader(MemoryDatabase(), wanted).read_in_python, chance.random() < 0.5
+        count, size, _ = read((block, *values), 0, 0)
         packed = compiled_logs.pack_filter(wanted.addresses, topics)
         for limits in ((count, size), (max(count - 1, 0), size), (count, max(size - 1, 0))):
-            assert search(LOG_TEMPLATE, packed, *values, *block, *limits) == read(block, *limits)
+            expected = read((block, *values), *limits, removed)
+            assert search(LOG_TEMPLATES[removed], packed, *values, *block, *limits) == expected
         total += count
     assert total > 200
 
@@ -88,7 +80,7 @@ def test_a_damaged_block_is_refused_or_gives_valid_json(search, seed):
         damaged = chance.choice(values)
         for _ in range(5):
             damaged[chance.randrange(len(damaged))] = chance.randrange(256)
-        found = search(LOG_TEMPLATE, EVERYTHING, *map(bytes, values), *BLOCK, 100, 10**6)
+        found = search(LOG_TEMPLATES[False], EVERYTHING, *map(bytes, values), *BLOCK, 100, 10**6)
         refused += found is None
         assert found is None or len(json.loads(b"[%b]" % found[2])) == found[0]
     assert refused > 100
@@ -97,11 +89,11 @@ def test_a_damaged_block_is_refused_or_gives_valid_json(search, seed):
 @pytest.mark.parametrize("log", [Log(b"short", (), b""), Log(ADDRESSES[0], (WORDS[0], b"short"), b"")])
 def test_an_address_or_topic_of_another_size_is_not_read(search, log):
     receipts = encode_receipts([Receipt(0, 1, 1, EMPTY_BLOOM, (log,))])
-    assert search(LOG_TEMPLATE, EVERYTHING, receipts, rlp.encode([[[]]]), *BLOCK, 100, 100) is None
+    assert search(LOG_TEMPLATES[False], EVERYTHING, receipts, rlp.encode([[[]]]), *BLOCK, 100, 100) is None
 
 
 def test_it_keeps_no_objects(search):
-    arguments = (LOG_TEMPLATE, EVERYTHING, *drawn_block(random.Random(0), 200), *BLOCK, 10**6, 10**6)
+    arguments = (LOG_TEMPLATES[False], EVERYTHING, *drawn_block(random.Random(0), 200), *BLOCK, 10**6, 10**6)
     before = sys.getallocatedblocks()
     for _ in range(300):
         assert search(*arguments)[0] > 256, "smaller numbers are no new objects"
@@ -110,8 +102,8 @@ def test_it_keeps_no_objects(search):
 
 def test_a_reader_uses_it_and_finds_nothing_in_a_deleted_block(search, monkeypatch):
     monkeypatch.setattr(compiled_logs, "functions", [search])
-    reader = LogReader(stored(BLOCK, *drawn_block(random.Random(0), 9)), LogFilter())
-    assert reader.read(BLOCK._replace(hash=WORDS[1]), 100, 10**6) == (0, 0, b"")
-    expected = reader.read_in_python(BLOCK, 100, 10**6)
+    reader, stored = LogReader(MemoryDatabase(), LogFilter()), (BLOCK, *drawn_block(random.Random(0), 9))
+    assert reader.read(stored_block(MemoryDatabase(), BLOCK)) == (0, 0, b"")
+    expected = reader.read_in_python(stored, 100, 10**6, removed=True)
     monkeypatch.delattr(LogReader, "read_in_python")
-    assert reader.read(BLOCK, 100, 10**6) == expected
+    assert reader.read(stored, removed=True) == expected
