@@ -101,6 +101,8 @@ class Chain:
         marks = _open(self.store, genesis, log)
         self.store.restore_backlog()
         self.genesis_hash = genesis.block().hash
+        if not genesis.consensus.on_demand:  # else users can return to the first block
+            genesis.forget_state()
         self._candidates = Candidates()
         self.pinned = pinned
         self._views = Views(self.store, self._candidates, genesis.consensus.on_demand, pinned)

@@ -23,7 +23,7 @@ from evmesh.node.execution.header import EXTRA_DATA_MAX, GAS_LIMIT_MAX
 from evmesh.node.forks.schedule import ForkSchedule
 from evmesh.node.primitives import foreign_json
 from evmesh.node.primitives.foreign_json import GENESIS_BYTES_MAX
-from evmesh.node.primitives.frozen import frozen
+from evmesh.node.primitives.frozen import frozen, remember
 from evmesh.node.primitives.hexadecimal import HexError, from_data
 from evmesh.node.primitives.scalars import U64_MAX, U256_MAX, ZERO_ADDRESS, ZERO_HASH, Address, Hash32
 from evmesh.node.runtime.clock import Clock, ShiftedClock
@@ -143,6 +143,7 @@ class Genesis:
     parent_beacon_block_root: Hash32 = ZERO_HASH
     number: int = 0
     _state: list[CommitResult] = field(default_factory=list, repr=False, compare=False)
+    _state_root: Hash32 | None = field(default=None, init=False, repr=False, compare=False)
 
     @property
     def pin(self) -> Pin | None:
@@ -182,10 +183,15 @@ class Genesis:
 
     @property
     def state(self) -> CommitResult:
-        """The state trie with the accounts of ``alloc``, computed once."""
+        """The state trie with the accounts of ``alloc``. It is kept until ``forget_state``."""
         if not self._state:
             self._state.append(state_from_alloc(self.alloc))
         return self._state[0]
+
+    def forget_state(self) -> None:
+        """Free the memory of the state trie, once a database has it. Its root stays known."""
+        if self._state:
+            remember(self, "_state_root", self._state.pop().root)
 
     def block(self) -> Block:
         """The genesis block. Its header has the fields of its fork."""
@@ -195,7 +201,7 @@ class Genesis:
             parent_hash=self.parent_hash,
             ommers_hash=EMPTY_LIST_KECCAK,
             coinbase=self.coinbase,
-            state_root=self.state.root,
+            state_root=self._state_root or self.state.root,
             transactions_root=EMPTY_TRIE_ROOT,
             receipts_root=EMPTY_TRIE_ROOT,
             logs_bloom=EMPTY_BLOOM,

@@ -6,7 +6,7 @@ import pytest
 
 from evmesh.network.hardfork import Hardfork
 from evmesh.node.chain.genesis import GenesisError, genesis_from_json, parse_genesis
-from tests.builders import genesis_json, make_genesis
+from tests.builders import genesis_json, make_chain, make_genesis
 
 
 def test_same_document_same_hash_whatever_the_order() -> None:
@@ -139,3 +139,11 @@ def test_reading_a_genesis_does_not_build_its_state() -> None:
     document = genesis_json()
     document["config"]["evmesh"] = {"engine": "pos"}
     assert not genesis_from_json(document)._state
+
+
+def test_a_chain_does_not_keep_the_first_state_in_memory() -> None:
+    genesis = genesis_from_json(genesis_json())
+    chain = make_chain(genesis=genesis)
+    assert genesis.block().header == chain.head
+    assert not genesis._state
+    assert make_chain(genesis=genesis).store.node(chain.head.state_root) is not None
