@@ -91,12 +91,14 @@ SIZES: Final[Mapping[str, Callable[..., dict[str, tuple[int, int]]]]] = {BFT.nam
 def _blueprint(scenario: Scenario) -> Blueprint:
     keys = scenario.keys if ENGINES[scenario.engine].many_keys else 1
     made = blueprint_of(replace(scenario, hardfork=FORK), keys)
+    if made.genesis.consensus.facts.votes_in_header:
+        return made  # another genesis block would change the runs of all seeds and saved failures
     # the code that every block runs by itself is a quarter of what an empty block costs
     alloc = {address: account for address, account in made.genesis.alloc.items() if not account.code}
     contract = made.genesis.alloc.get(VALIDATOR_CONTRACT)
     if contract is not None and "convictions" not in scenario.without:
         alloc[VALIDATOR_CONTRACT] = contract
-    return replace(made, genesis=replace(made.genesis, alloc=alloc))
+    return replace(made, genesis=replace(made.genesis, alloc=alloc, _state=[]))
 
 
 class WiredSimulation(Simulation):
