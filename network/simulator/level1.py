@@ -92,7 +92,7 @@ def _blueprint(scenario: Scenario) -> Blueprint:
     keys = scenario.keys if ENGINES[scenario.engine].many_keys else 1
     made = blueprint_of(replace(scenario, hardfork=FORK), keys)
     if made.genesis.consensus.facts.votes_in_header:
-        return made  # another genesis block would change the runs of all seeds and saved failures
+        return made  # pos keeps the system contracts: its seeds and saved failures depend on the genesis block
     # the code that every block runs by itself is a quarter of what an empty block costs
     alloc = {address: account for address, account in made.genesis.alloc.items() if not account.code}
     contract = made.genesis.alloc.get(VALIDATOR_CONTRACT)

@@ -101,7 +101,7 @@ class Chain:
         marks = _open(self.store, genesis, log)
         self.store.restore_backlog()
         self.genesis_hash = genesis.block().hash
-        if not genesis.consensus.on_demand:  # else users can return to the first block
+        if not genesis.consensus.on_demand:  # with blocks on demand, a reset needs that state again
             genesis.forget_state()
         self._candidates = Candidates()
         self.pinned = pinned

@@ -225,7 +225,7 @@ _LOG_FIELDS: Final = (
     b'"blockTimestamp":%,"logIndex":%,"removed":'
 )
 LOG_TEMPLATES: Final = {False: _LOG_FIELDS + b"false}", True: _LOG_FIELDS + b"true}"}
-"""The same for the compiled search, by ``removed``. It writes the values in this order."""
+"""The JSON of ``log`` for each value of ``removed``. The compiled search relies on the order of the fields."""
 
 
 def receipt(block: Contents | Excerpt, index: int, blob_base_fee: Callable[[Header], int | None]) -> Json:

@@ -24,7 +24,7 @@ from evmesh.node.types.receipts import EMPTY_BLOOM
 INLINE_POLL_BLOCKS_MAX: Final = 16
 """The most blocks that a poll searches on the event loop, however small they are."""
 INLINE_ALTERNATIVES_MAX: Final = 32
-"""The most addresses and topics of a request that is answered there."""
+"""A search for more addresses and topics runs in the worker thread."""
 
 Sections: TypeAlias = Iterable[Iterable[Header | BlockSummary]]
 Answer: TypeAlias = Logs | Coroutine[Any, Any, Logs]
@@ -79,7 +79,7 @@ class LogSearch:
         return self._blocks.number(Tag.LATEST if end is None or end is Tag.PENDING else end)
 
     def _in_few(self, headers: Iterable[Header], wanted: LogFilter) -> Answer:
-        """Most requests poll a few new blocks, which takes less time than passing them to the worker thread."""
+        """Search a few blocks. For small ones the event loop is quicker than the worker thread."""
         with_logs = [header for header in headers if header.logs_bloom != EMPTY_BLOOM]
         if not with_logs:
             return []
@@ -92,7 +92,7 @@ class LogSearch:
         return await self._lane.run(self._search, sections, wanted, self._lane.deadline())
 
     def _search(self, sections: Sections, wanted: LogFilter, deadline: Deadline) -> Logs:
-        """Raises RpcError at a limit."""
+        """The matching logs of these blocks. Raises RpcError above the limit for logs, bytes or time."""
         answer: Logs = []
         database, limits = self._chain.store.database, self._limits
         reader = LogReader(database, wanted)

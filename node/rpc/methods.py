@@ -73,7 +73,7 @@ class Method:
 
 
 async def awaited(result: T | Coroutine[Any, Any, T]) -> T:
-    """The value of a method, which returns a coroutine only if it has to wait."""
+    """Await a method's result if it is a coroutine. Methods that need not wait return their value directly."""
     return cast("T", await result if iscoroutine(result) else result)
 
 

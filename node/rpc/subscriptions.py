@@ -41,6 +41,7 @@ OUTBOX_BYTES_MAX: Final = 64 * 1024 * 1024
 MESSAGE_OVERHEAD_BYTES: Final = 48
 """What Python needs for a waiting message besides its bytes."""
 LOG_MESSAGE_BYTES_MIN: Final = 400
+"""No notification of a log is shorter. So the size of the outbox also limits the number of logs."""
 _ONE_LOG: Final = re.compile(rb"\{[^}]*\}")
 
 

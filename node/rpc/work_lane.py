@@ -69,6 +69,7 @@ class WorkLane:
         self._free = asyncio.Lock()
         self._queued = 0
         self._running: asyncio.Future[Any] | None = None
+        """Keeps the running call alive: the event loop has only weak references to tasks."""
 
     def deadline(self) -> Deadline:
         """The time limit of a call that starts now."""

@@ -69,7 +69,7 @@ class ThreadWorkers:
         return future
 
     def _call(self, function: Callable[[], T], future: asyncio.Future[T]) -> None:
-        """Runs in a thread."""
+        """In a worker thread: call the function, and pass its result or exception to the event loop."""
         try:
             if self._closed or future.cancelled():
                 self._report(future, future.cancel, None)
