@@ -51,6 +51,8 @@ IGNORED_MAX: Final = 4096
 FETCHES: Final = FetchBounds(keys_max=4096, keys_per_peer_max=1024, asked_per_peer_max=256, answer_ms=1000)
 TICK_MS: Final = 200
 """The time between late announcements, and between checks for overdue fetches."""
+QUIET_MS: Final = 1_000
+"""While there is nothing to announce or fetch, the time between looks for stored messages that are too old."""
 
 
 class _State(Enum):
@@ -323,19 +325,25 @@ class Gossip:
 
     async def _repair(self) -> None:
         while True:
-            while not (self._recent or self._stored or len(self._missing)):
+            if self._recent or self._missing:
+                await asyncio.sleep(TICK_MS / 1000)
+                self._announce_recent()
+                for failed in self._missing.overdue(self._clock.monotonic_ms()):
+                    self._score(failed, scoring.UNDELIVERED, "announced but not delivered")
+                self._ask_all()
+            elif self._stored:
+                await self._work.wait_at_most(QUIET_MS)
+            else:
                 await self._work.wait()
-            await asyncio.sleep(TICK_MS / 1000)
-            now_ms = self._clock.monotonic_ms()
-            self._announce_recent()
-            for failed in self._missing.overdue(now_ms):
-                self._score(failed, scoring.UNDELIVERED, "announced but not delivered")
-            self._ask_all()
-            while self._stored:
-                oldest = self._entries.get(self._stored[0])
-                if oldest is not None and oldest.payload is not None and oldest.at_ms + STORED_MS > now_ms:
-                    break
-                self._drop_oldest_stored()
+            self._drop_expired()
+
+    def _drop_expired(self) -> None:
+        now_ms = self._clock.monotonic_ms()
+        while self._stored:
+            oldest = self._entries.get(self._stored[0])
+            if oldest is not None and oldest.payload is not None and oldest.at_ms + STORED_MS > now_ms:
+                break
+            self._drop_oldest_stored()
 
     def _announce_recent(self) -> None:
         """Announce the latest messages to the peers that have not sent or announced them."""

@@ -2,7 +2,7 @@
 
     from a client  ──25 ms──▶ sent in batches to all peers, at most every 100 ms unless a block is about to be built
     from a peer    ──25 ms──▶ hash announced to peers that the sender does not reach
-                   ──1 s────▶ hash announced to the others, in case a message was lost, unless the link is congested
+                   ──≤ 1 s──▶ hash announced to the others, in case a message was lost, unless the link is congested
     new peer       ─────────▶ all hashes of the pool announced to it
     new block      ─────────▶ if it has room left, those that waited before the previous block are announced again
 
@@ -46,6 +46,7 @@ from evmesh.node.protocols.transaction_messages import (
 )
 from evmesh.node.runtime.runtime import Runtime
 from evmesh.node.runtime.task_scope import TaskScope
+from evmesh.node.runtime.wakeup import Wakeup
 from evmesh.node.state.pinned import NotHere
 from evmesh.node.telemetry.logs import Log
 from evmesh.node.txpool.pool import TxPool
@@ -144,6 +145,7 @@ class TransactionExchange:
         self._from_peer = False  # whether the transaction that is being added has come from a peer
         self._work = asyncio.Event()
         self._full = asyncio.Event()
+        self._to_repair = Wakeup()
         pool.on_added.append(self._on_added)
         switch.on_peer_up(self._on_peer_up)
         switch.on_peer_down(self._on_peer_down)
@@ -198,6 +200,8 @@ class TransactionExchange:
 
     def _plan_announcements(self, hashes: list[Hash32], soon: Iterable[_PeerState]) -> None:
         """Announce new transactions to some peers soon, and late to all that have not shown that they have them."""
+        if not self._added:
+            self._to_repair.ring()
         self._added += hashes[: OUTGOING_MAX - len(self._added)]
         for peer in soon:
             if len(peer.soon) + len(hashes) <= OUTGOING_MAX:
@@ -268,6 +272,8 @@ class TransactionExchange:
 
     async def _repair_loop(self) -> None:
         while True:
+            while not (self._added or self._missing):
+                await self._to_repair.wait()
             late, self._added = self._added, []
             await asyncio.sleep((HURRIED_LATE_MS if self.block_due_ms() is None else LATE_MS) / 1000)
             if late := self._pool.known(late):
@@ -301,6 +307,8 @@ class TransactionExchange:
         peer.known.put_all(dict.fromkeys(hashes, True))
         for tx_hash in chain(self._pool.fitting_now(hashes), self._seen.unknown(hashes)):
             self._missing.add(tx_hash, node_id)
+        if self._missing:
+            self._to_repair.ring()
         self._ask(node_id)
         return NOTED
 

@@ -28,3 +28,12 @@ class Wakeup:
         loop = asyncio.get_running_loop() if self._waiter is None else self._waiter.get_loop()
         waiter = self._waiter = loop.create_future()
         return waiter
+
+    async def wait_at_most(self, time_ms: int) -> None:
+        """Wait for the next ``ring``, or until the time has passed."""
+        waiter = self.wait()
+        timer = waiter.get_loop().call_later(time_ms / 1000, self.ring)
+        try:
+            await waiter
+        finally:
+            timer.cancel()

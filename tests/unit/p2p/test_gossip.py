@@ -231,3 +231,19 @@ def test_a_quick_handler_judges_first_and_leaves_what_takes_long(world: Any) -> 
     assert slow == [b"long"]
     assert {peer.name: peer.score < 0 for peer in world.members["b"].switch.peers()} == {"a": True, "c": False}
     assert len(world.members["b"].switch.gossip._stored) == 2, "both can be fetched"
+
+
+def test_a_quiet_node_seldom_wakes_for_its_stored_messages_and_still_drops_them(
+    world: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    connect(world, "ba")
+    node = world.members["a"].switch.gossip
+    looks, drop_expired = [], node._drop_expired
+    monkeypatch.setattr(node, "_drop_expired", lambda: looks.append(drop_expired()))
+    node.publish("t", b"vote")
+    world.wait(gossip.STORED_MS - 1)
+    assert node._stored_bytes == 4
+    world.wait(gossip.QUIET_MS + 1)
+    assert node._stored_bytes == 0
+    world.wait(60_000)
+    assert len(looks) <= 2 + gossip.STORED_MS // gossip.QUIET_MS

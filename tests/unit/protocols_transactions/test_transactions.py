@@ -354,3 +354,20 @@ def test_large_batches_are_split(pools: Pools) -> None:
     pools.hand_in("a", *txs)
     pools.world.until(lambda: pools.all_have(*txs), 500)
     assert max(len(payload) for _, _, topic, payload in pools.sent if topic == BATCH) <= 64 * 1024
+
+
+def test_a_node_looks_for_late_answers_only_while_it_waits_for_some(
+    pools: Pools, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    pools.mesh("a", "b")
+    missing = pools.exchanges["a"]._missing
+    looks, overdue = [], missing.overdue
+    monkeypatch.setattr(missing, "overdue", lambda now_ms: looks.append(now_ms) or overdue(now_ms))
+    pools.world.wait(5000)
+    assert not looks
+    pools.judge("a", "b", HASHES, bytes(32))  # b does not have it, and never answers
+    assert len(missing) == 1
+    pools.world.until(lambda: not missing, 3000)
+    looks.clear()
+    pools.world.wait(5000)
+    assert not looks

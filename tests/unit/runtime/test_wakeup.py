@@ -34,3 +34,19 @@ async def test_a_cancelled_task_does_not_disturb_the_ring() -> None:
     wakeup.ring()
     with pytest.raises(asyncio.CancelledError):
         await waiting
+
+
+async def test_a_limited_wait_ends_with_a_ring_or_by_itself() -> None:
+    wakeup = Wakeup()
+    await wakeup.wait_at_most(1)
+    asyncio.get_running_loop().call_soon(wakeup.ring)
+    await wakeup.wait_at_most(1_000_000)
+
+
+async def test_the_limit_of_an_earlier_wait_does_not_end_a_later_one() -> None:
+    wakeup = Wakeup()
+    asyncio.get_running_loop().call_soon(wakeup.ring)
+    await wakeup.wait_at_most(5)
+    later = wakeup.wait()
+    await asyncio.sleep(0.02)
+    assert not later.done()
