@@ -18,7 +18,7 @@ from evmesh.node.primitives import rlp
 from evmesh.node.primitives.scalars import Hash32
 from evmesh.node.types.blocks import Block, Header, split_body
 from evmesh.node.types.receipts import Receipt, decode_own_receipt, gas_and_log_count, split_own_receipts
-from evmesh.node.types.transactions import Transaction, encoding_in, from_block_item, restore_senders
+from evmesh.node.types.transactions import Transaction, encoding_in, from_block_item, restore_senders, size_of_all
 
 TRANSFER_BYTES: Final = 1_024
 """The memory of a decoded transfer."""
@@ -30,7 +30,7 @@ T = TypeVar("T")
 
 def weight(transactions: Sequence[Transaction], receipts: Sequence[Receipt] = ()) -> int:
     """The size of a block in a cache, in transfers. A block with much data or many logs counts by its bytes."""
-    size = 2 * sum([len(tx.encode()) for tx in transactions])  # a transaction has its fields and its encoding
+    size = 2 * size_of_all(transactions)  # a transaction has its fields and its encoding
     size += sum([LOG_BYTES + len(log.data) for receipt in receipts for log in receipt.logs])
     return max(len(transactions), size // TRANSFER_BYTES)
 

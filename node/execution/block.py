@@ -31,6 +31,7 @@ from evmesh.node.types.blocks import Block, Header, changed
 from evmesh.node.types.invalid import BlockReason, InvalidBlock, InvalidTransaction, check_equal
 from evmesh.node.types.operations import Operation
 from evmesh.node.types.receipts import Receipt
+from evmesh.node.types.transactions import encode_block_items, encodings_of, size_of_all
 
 HEADER_BYTES_MAX: Final = 1_024
 """More than a header has without its extra data, with all prefixes of the block's lists."""
@@ -174,7 +175,7 @@ def check_body(block: Block, spec: Spec) -> None:
 def _size_at_most(block: Block) -> int:
     """At least ``block_size``, in a fork without ommers. Most blocks are far below the limit and need no exact size."""
     head = HEADER_BYTES_MAX + len(block.header.extra_data)
-    transactions = sum([PREFIX_BYTES_MAX + len(tx.encode()) for tx in block.transactions])
+    transactions = PREFIX_BYTES_MAX * len(block.transactions) + size_of_all(block.transactions)
     return head + transactions + 64 * len(block.withdrawals or ())
 
 
@@ -200,7 +201,7 @@ def _check_access_list(header: Header, ours: BlockAccessList) -> None:
 
 def transactions_root(block: Block) -> Hash32:
     """Root of the trie of the body's transactions."""
-    root = block.computed_root or ordered_root([tx.encode() for tx in block.transactions])
+    root = block.computed_root or ordered_root(encodings_of(block.transactions))
     remember(block, "computed_root", root)
     return root
 
@@ -223,10 +224,10 @@ def item_size(payload_size: int) -> int:
 
 
 def block_size(block: Block) -> int:
-    """The length of ``block.encode()``, from the lengths of its parts: transactions cache their encodings."""
-    transactions = sum([len(tx.block_item()) for tx in block.transactions])
+    """The length of ``block.encode()``. The block does not keep an encoding for it."""
+    transactions = len(encode_block_items(block.transactions))
     ommers = sum(len(ommer.encode()) for ommer in block.ommers)
-    size = len(block.header.encode()) + item_size(transactions) + item_size(ommers)
+    size = len(block.header.encode()) + transactions + item_size(ommers)
     if block.withdrawals is not None:
         size += item_size(sum(len(withdrawal.encode()) for withdrawal in block.withdrawals))
     return item_size(size)

@@ -58,8 +58,8 @@ def encode_int(value: int) -> bytes:
 
 def encode_list(encoded_items: Sequence[bytes]) -> bytes:
     """Encode a list of encoded items."""
-    payload = b"".join(encoded_items)
-    return encode_length(len(payload), 0xC0) + payload
+    # one join, because each copy of a large block needs new pages from the system
+    return b"".join([encode_length(sum(map(len, encoded_items)), 0xC0), *encoded_items])
 
 
 def encode_plainly(item: Encodable) -> bytes:

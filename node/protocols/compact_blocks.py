@@ -33,7 +33,7 @@ from evmesh.node.runtime.task_scope import TaskScope
 from evmesh.node.txpool.pool import TxPool
 from evmesh.node.types.blocks import Block
 from evmesh.node.types.invalid import InvalidTransaction
-from evmesh.node.types.transactions import Transaction, decode
+from evmesh.node.types.transactions import Transaction, decode, encodings_of, hashes_of, size_of_all
 
 COMPACT: Final = "consensus/compact"
 """Topic, and the key in the hello of nodes that understand it."""
@@ -66,7 +66,7 @@ class _Sent:
 
     def __init__(self, block: Block, now_ms: int) -> None:
         self.number = block.number
-        self.transactions = [tx.encode() for tx in block.transactions]  # the objects take five times the memory
+        self.transactions = encodings_of(block.transactions)  # the objects take five times the memory
         self.first_ms = now_ms
         self.asked_by: dict[NodeId, None] = {}
 
@@ -146,7 +146,7 @@ class CompactBlocks:
             return ()  # who still needs it could not complete it
         if len(self._sent) > SENT_MAX:
             del self._sent[next(iter(self._sent))]
-        ids = b"".join([tx.hash[:ID_BYTES] for tx in transactions])
+        ids = b"".join([tx_hash[:ID_BYTES] for tx_hash in hashes_of(transactions)])
         compact = rlp.encode((int(only_to is None), name, _with(message, ()).encode(), ids))
         for peer in peers:
             self._switch.send(peer, COMPACT, compact)
@@ -194,7 +194,7 @@ class CompactBlocks:
 
     def _complete(self, compact: _Compact) -> None:
         pool = self._pool.by_short_hash(ID_BYTES)
-        found = [pool.get(short) for short in compact.ids]
+        found = list(map(pool.get, compact.ids))
         if all(found):
             self._deliver(compact, found)
         elif self._scope is not None and not self._scope.closing and compact.peer not in self._asking:
@@ -222,7 +222,7 @@ class CompactBlocks:
 
     def _deliver(self, compact: _Compact, found: Sequence[Transaction | None]) -> None:
         gossip, transactions = self._switch.gossip, tuple([tx for tx in found if tx is not None])
-        size = sum([len(tx.encode()) for tx in transactions])
+        size = size_of_all(transactions)
         if len(transactions) == len(found) and compact.budget.take(self._runtime.clock.monotonic_ms(), size):
             message = _with(compact.message, transactions)
             if has_its_body(_block(message)) and self._driver.has_valid_size(payload := message.encode()):

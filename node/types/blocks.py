@@ -280,7 +280,7 @@ class Block:
         """The hashes of the transactions, in their order."""
         if self.is_packed:
             return [keccak256(transactions.encoding_in(item)) for item in self.transaction_items()]
-        return [tx.hash for tx in self.transactions]
+        return transactions.hashes_of(self.transactions)
 
     def transaction_items(self) -> list[bytes]:
         """The transactions as the body encodes them."""
@@ -290,10 +290,10 @@ class Block:
     def _body_items(self) -> bytes:
         items = self._items
         if items is None:
-            items = rlp.encode_list([tx.block_item() for tx in self.transactions])
-            items += rlp.encode_list([ommer.encode() for ommer in self.ommers])
+            others = rlp.encode_list([ommer.encode() for ommer in self.ommers])
             if self.withdrawals is not None:
-                items += rlp.encode_list([withdrawal.encode() for withdrawal in self.withdrawals])
+                others += rlp.encode_list([withdrawal.encode() for withdrawal in self.withdrawals])
+            items = transactions.encode_block_items(self.transactions) + others
             remember(self, "_items", items)
         return items
 

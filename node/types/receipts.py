@@ -137,7 +137,7 @@ def _decode_log(item: rlp.Item) -> Log:
 
 def encode_receipts(receipts: Sequence[Receipt]) -> bytes:
     """Encode the receipts of a block for storage: an RLP list of consensus encodings."""
-    return rlp.encode_list([rlp.encode(receipt.encode()) for receipt in receipts])
+    return rlp.encode([receipt.encode() for receipt in receipts])
 
 
 def decode_receipts(data: bytes) -> tuple[Receipt, ...]:

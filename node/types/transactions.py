@@ -208,6 +208,28 @@ class Transaction:
         return raw if self.type == LEGACY else rlp.encode(raw)
 
 
+def encodings_of(transactions: Iterable[Transaction]) -> list[bytes]:
+    """The canonical encodings, without a call for each that is cached."""
+    return [tx._raw or tx.encode() for tx in transactions]
+
+
+def size_of_all(transactions: Iterable[Transaction]) -> int:
+    """The bytes of all canonical encodings."""
+    return sum(map(len, encodings_of(transactions)))
+
+
+def hashes_of(transactions: Iterable[Transaction]) -> list[Hash32]:
+    """The hashes, without a call for each that is cached."""
+    return [tx._hash or tx.hash for tx in transactions]
+
+
+def encode_block_items(transactions: Sequence[Transaction]) -> bytes:
+    """The transaction list of a block."""
+    if LEGACY in [tx.type for tx in transactions]:
+        return rlp.encode_list([tx.block_item() for tx in transactions])
+    return rlp.encode(encodings_of(transactions))
+
+
 def known_senders(transactions: Iterable[Transaction]) -> bytes:
     """The senders, one after the other, to be stored with their block. Empty unless all are recovered already."""
     senders = [tx._sender or b"" for tx in transactions]
@@ -285,19 +307,20 @@ def decode(raw: bytes, raw_hash: Hash32 | None = None) -> Transaction:
 
     ``raw_hash``: keccak256 of ``raw``, if the caller has computed it.
     """
-    raw = bytes(raw)
+    if type(raw) is not bytes:
+        raw = bytes(raw)
     if (reference := _DECODED.get(raw)) and (known := reference()):
         return known
     if not raw:
         raise InvalidTransaction(TransactionReason.RLP_INVALID, problem="empty transaction")
     first = raw[0]
     try:
-        if first >= 0xC0:
+        if first in _TYPED:
+            tx = _decode_typed(first, rlp.limited(raw[1:]))
+        elif first >= 0xC0:
             tx = _decode_legacy(rlp.limited(raw))
         elif first == UNSIGNED:
             tx = _decode_unsigned(rlp.limited(raw[1:]))
-        elif first in _TYPED:
-            tx = _decode_typed(first, rlp.limited(raw[1:]))
         else:
             raise InvalidTransaction(TransactionReason.TYPE_NOT_SUPPORTED, type=first)
     except rlp.RLPError as error:
@@ -426,9 +449,9 @@ def _decode_unsigned(payload: bytes) -> Transaction:
 
 def _decode_typed(kind: int, payload: bytes) -> Transaction:
     values = _TYPED[kind].read(payload)
-    fees_end = 3 if kind == ACCESS_LIST else 4  # a gas price is in both fee fields
-    gas_limit, target, value, data, accesses = values[fees_end : fees_end + 5]
-    y_parity, r, s = values[-3:]
+    if kind == ACCESS_LIST:
+        values = values[:3] + values[2:]  # a gas price is in both fee fields
+    chain_id, nonce, priority_fee, max_fee, gas_limit, target, value, data, accesses, *others, y_parity, r, s = values
     if y_parity > 1:
         raise InvalidTransaction(TransactionReason.INVALID_SIGNATURE_VRS, y_parity=y_parity)
     blob_fee = 0
@@ -437,13 +460,12 @@ def _decode_typed(kind: int, payload: bytes) -> Transaction:
     if kind == BLOB:
         if not target:
             raise InvalidTransaction(TransactionReason.TYPE_3_TX_CONTRACT_CREATION)
-        blob_fee, hash_items = values[-5:-3]
+        blob_fee, hash_items = others
         blob_hashes = tuple(rlp.as_bytes(item, "blobVersionedHash", 32) for item in hash_items)
-    if kind == SET_CODE:
+    elif kind == SET_CODE:
         if not target:
             raise InvalidTransaction(TransactionReason.TYPE_4_TX_CONTRACT_CREATION)
-        authorizations = tuple(_decode_authorization(item) for item in values[-4])
-    chain_id, nonce, priority_fee, max_fee = values[0], values[1], values[2], values[fees_end - 1]
+        authorizations = tuple(_decode_authorization(item) for item in others[0])
     access_list = _decode_access_list(accesses) if accesses else ()
     # without keywords, which would double the time
     return Transaction(

@@ -52,7 +52,46 @@ def encode_rlp(state: ptr, item: ptr) -> ptr:
     start: ptr = write_item(python, item, python.room_end, 0)
     if likely(not is_null(start)):
         return ptr(ask(python.new_bytes, start, python.room_end - start))
-    return in_python(python, python.plain_encode, item)
+    made: ptr = encode_strings(python, item)
+    if is_null(made):
+        return in_python(python, python.plain_encode, item)
+    return made
+
+
+def encode_strings(python: Python, item: ptr) -> ptr:
+    """The RLP of a list of any size, whose items are bytes and longer than one byte. Null for anything else.
+
+    The transactions and receipts of a block are such lists. They are copied once, straight into the result.
+    """
+    if load64(item, TYPE) != python.list_type:
+        return ptr(0)
+    strings: ptr = load_pointer(item, LIST_ITEMS)
+    size: u64 = 0
+    index: u64 = 0
+    while index < load64(item, COUNT):
+        string: ptr = load_pointer(strings, index << 3)
+        if load64(string, TYPE) != python.bytes_type or load64(string, COUNT) < 2:
+            return ptr(0)
+        size = size + with_prefix(load64(string, COUNT))
+        index = index + 1
+    made: ptr = ptr(ask(python.new_bytes, ptr(0), with_prefix(size)))
+    if is_null(made):
+        return made
+    start: ptr = made + BYTES + with_prefix(size)
+    while index > 0:
+        index = index - 1
+        string = load_pointer(strings, index << 3)
+        length: u64 = load64(string, COUNT)
+        copy_bytes(start - length, string + BYTES, length)
+        start = write_length(start - length, length, 0x80)
+    write_length(start, size, 0xC0)
+    return made
+
+
+def with_prefix(size: u64) -> u64:
+    """The size of an item whose payload has this size, and is not a single byte."""
+    end: ptr = scratch(16) + 16
+    return size + (end - write_length(end, size, 0x80))
 
 
 def write_item(python: Python, item: ptr, end: ptr, depth: u64) -> ptr:

@@ -294,3 +294,27 @@ def test_a_large_number_at_the_end_of_the_room_leaves_nothing_behind() -> None:
     for _ in range(2000):
         encode(item)
     assert sys.getallocatedblocks() - before < 1000
+
+
+def test_lists_of_strings_that_exceed_the_room_are_encoded_without_python() -> None:
+    chance = random.Random(9)
+    encode = compiled().encode
+    for count in (1, 2, 300, 3000):
+        strings = [chance.randbytes(chance.choice((2, 55, 56, 255, 256, 700))) for _ in range(count)]
+        strings.insert(chance.randrange(count), bytes(chance.choice((2**16 - 1, 2**16, 2**24))))
+        assert python_calls(encode, strings) == 0
+        assert encode(strings) == rlp.encode_plainly(strings)
+        for other in (b"", b"\1", b"\x80", 7, [b"ab"], bytearray(b"ab"), "text", -1):
+            mixed = [*strings[:count], other, *strings[count:]]
+            assert outcome(encode, mixed) == outcome(rlp.encode_plainly, mixed)
+    assert encode((bytes(2**16),) * 2) == rlp.encode_plainly([bytes(2**16)] * 2)
+
+
+def python_calls(function: Callable[[Any], object], given: object) -> int:
+    events = []
+    sys.setprofile(lambda frame, event, argument: events.append(event))
+    try:
+        function(given)
+    finally:
+        sys.setprofile(None)
+    return events.count("call")
