@@ -43,6 +43,8 @@ class StaticCheck:
     intrinsic_gas: int
     floor_gas: int
     blob_gas: int
+    cost: int
+    """Its ``maximum_cost``."""
 
 
 @frozen
@@ -95,7 +97,7 @@ def check_static(tx: Transaction, spec: Spec, chain_id: int, gas_limit: int) -> 
             raise InvalidTransaction(TransactionReason.TYPE_4_TX_CONTRACT_CREATION, sender=sender)
         if not tx.authorization_list:
             raise InvalidTransaction(TransactionReason.TYPE_4_EMPTY_AUTHORIZATION_LIST, sender=sender)
-    known = StaticCheck(spec, chain_id, sender, intrinsic, floor, blob_gas)
+    known = StaticCheck(spec, chain_id, sender, intrinsic, floor, blob_gas, maximum_cost(tx))
     remember(tx, "static_check", known)
     return known
 
@@ -220,7 +222,7 @@ def check_transaction(
     nonce, balance, code = accounts.payer(sender)
     if tx.nonce != nonce and not any_nonce:
         raise nonce_mismatch(sender, tx.nonce, nonce)
-    check_funds(sender, balance, maximum_cost(tx))
+    check_funds(sender, balance, static.cost)
     if code and tx.type != UNSIGNED:
         check_sender_code(sender, code, spec)
     price = tx.effective_gas_price(base_fee)
@@ -229,11 +231,10 @@ def check_transaction(
 
 def maximum_cost(tx: Transaction) -> int:
     """The balance that the sender needs, in wei: gas and blob gas at their maximum fees, and the value."""
-    return (
-        tx.gas_limit * tx.max_fee_per_gas
-        + len(tx.blob_versioned_hashes) * GAS_PER_BLOB * tx.max_fee_per_blob_gas
-        + tx.value
-    )
+    cost = tx.gas_limit * tx.max_fee_per_gas + tx.value
+    if tx.blob_versioned_hashes:
+        cost += len(tx.blob_versioned_hashes) * GAS_PER_BLOB * tx.max_fee_per_blob_gas
+    return cost
 
 
 def nonce_mismatch(sender: Address, tx_nonce: int, state_nonce: int) -> InvalidTransaction:

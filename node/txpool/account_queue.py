@@ -96,7 +96,7 @@ class AccountQueue:
 
     def executable(self, first: int = 0) -> list[PooledTransaction]:
         """The executable transactions in nonce order, from the nonce ``first`` on."""
-        return [self._by_nonce[nonce] for nonce in range(max(first, self.account.nonce), self.next_nonce)]
+        return list(map(self._by_nonce.__getitem__, range(max(first, self.account.nonce), self.next_nonce)))
 
     def queued(self) -> list[PooledTransaction]:
         """The queued transactions in nonce order."""
@@ -118,6 +118,19 @@ class AccountQueue:
         elif nonce < self.next_nonce:
             self._recount()
         return replaced
+
+    def append(self, entry: PooledTransaction, slots_max: int) -> bool:
+        """As ``put``, for the usual transaction: it is executable, comes last, and has one of ``slots_max`` places.
+
+        Returns False for any other, and changes nothing then.
+        """
+        count, account, spent = self.executable_count, self.account, self._executable_cost + entry.cost
+        nonce = account.nonce + count
+        if entry.tx.nonce != nonce or spent > account.balance or not len(self._by_nonce) == count < slots_max:
+            return False
+        self._by_nonce[nonce] = entry
+        self.executable_count, self._executable_cost = count + 1, spent
+        return True
 
     def remove(self, nonce: int) -> PooledTransaction | None:
         """Remove and return a transaction. Those with higher nonces become queued."""

@@ -8,6 +8,9 @@ from heapq import heapify, heappop, heapreplace
 from evmesh.node.txpool.account_queue import PooledTransaction
 from evmesh.node.types.transactions import BLOB, Transaction
 
+_Ranked = tuple[int, int, Transaction, Iterator[PooledTransaction]]
+"""The negated tip, the arrival (no two are equal), the transaction, and the later ones of its sender."""
+
 
 def best_first(
     senders: Sequence[Sequence[PooledTransaction]], base_fee: int, blob_base_fee: int, by_arrival: bool = False
@@ -18,33 +21,26 @@ def best_first(
     later ones of its sender are left out.
     """
 
-    def rank(entry: PooledTransaction) -> tuple[int, int]:
-        return (0, entry.arrival) if by_arrival else _rank(entry, base_fee)
+    def ranked(entries: Iterator[PooledTransaction]) -> _Ranked | None:
+        """The next of a sender's entries, if there is one for this block."""
+        entry = next(entries, None)
+        if entry is None:
+            return None
+        tx = entry.tx
+        if tx.is_free:
+            tip = 1  # before transactions with a tip of 0
+        elif tx.max_fee_per_gas >= base_fee and (tx.type != BLOB or tx.max_fee_per_blob_gas >= blob_base_fee):
+            tip = tx.effective_gas_price(base_fee) - base_fee
+        else:
+            return None
+        return 0 if by_arrival else -tip, entry.arrival, tx, entries
 
-    heap: list[tuple[int, int, int, int]] = []
-    for number, entries in enumerate(senders):
-        if entries and _covers_base_fees(entries[0].tx, base_fee, blob_base_fee):
-            heap.append((*rank(entries[0]), number, 0))
+    heap = [first for entries in senders if (first := ranked(iter(entries)))]
     heapify(heap)
     while heap:
-        _, _, number, index = heap[0]
-        entries = senders[number]
-        yield entries[index].tx
-        index += 1
-        if index < len(entries) and _covers_base_fees(entries[index].tx, base_fee, blob_base_fee):
-            heapreplace(heap, (*rank(entries[index]), number, index))
+        _, _, tx, entries = heap[0]
+        yield tx
+        if following := ranked(entries):
+            heapreplace(heap, following)
         else:
             heappop(heap)
-
-
-def _covers_base_fees(tx: Transaction, base_fee: int, blob_base_fee: int) -> bool:
-    if tx.is_free:
-        return True
-    return tx.max_fee_per_gas >= base_fee and (tx.type != BLOB or tx.max_fee_per_blob_gas >= blob_base_fee)
-
-
-def _rank(entry: PooledTransaction, base_fee: int) -> tuple[int, int]:
-    tx = entry.tx
-    if tx.is_free:
-        return -1, entry.arrival  # before transactions with a tip of 0
-    return base_fee - tx.effective_gas_price(base_fee), entry.arrival

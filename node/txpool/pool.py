@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import KW_ONLY
+from dataclasses import KW_ONLY, replace
 from itertools import filterfalse
 
 from evmesh.node.crypto.hashes import EMPTY_KECCAK
 from evmesh.node.evm.addresses import delegation_target
 from evmesh.node.evm.spec import Spec
-from evmesh.node.execution.validity import check_sender_code, check_static, maximum_cost, nonce_mismatch
+from evmesh.node.execution.validity import StaticCheck, check_sender_code, check_static, nonce_mismatch
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.state.view import StateView
@@ -198,33 +198,34 @@ class TxPool:
         ``local``: submitted to this node, not received from a peer. ``sidecar``: the blobs of a blob transaction; the
         caller has verified their proofs.
         """
-        if tx.hash in self._by_hash:
+        tx_hash, size = tx.hash, len(tx.encode())
+        if tx_hash in self._by_hash:
             raise PoolRejected(PoolCode.ALREADY_KNOWN, "already known")
         if (tx.type == BLOB) != (sidecar is not None):
             raise PoolRejected(PoolCode.BLOBS_WITHOUT_SIDECAR, "missing sidecar in blob transaction")
-        sender = self._check(tx, local)
+        static = self._check(tx, size, local)
+        sender = static.sender
         queue = self._queues.get(sender)
         if queue is None:
             queue = AccountQueue(self._account(sender))
-        account = queue.account
-        if tx.nonce < account.nonce:
-            raise rejected_by_rules(nonce_mismatch(sender, tx.nonce, account.nonce))
-        cost = maximum_cost(tx)
-        try:
-            queue.check_funds(tx.nonce, cost)
-            if self._counts_as_delegated(sender, account):
-                check_in_flight(tx.nonce, queue, self._config.delegated_slots_max)
-            authorities: tuple[Address, ...] = ()
-            if tx.authorization_list:
-                authorities = authorities_of(tx)
-                check_authorities(authorities, self._queues)
-            size = len(tx.encode()) + (sidecar.size if sidecar else 0)
-            entry = PooledTransaction(tx, sender, cost, size, self._arrivals, self._heads, sidecar, authorities)
-            self._admit(entry, queue, local)
-        except PoolRejected:
-            if not local:
-                self._left_out.note(tx)
-            raise
+        if tx.nonce < queue.account.nonce:
+            raise rejected_by_rules(nonce_mismatch(sender, tx.nonce, queue.account.nonce))
+        size += sidecar.size if sidecar else 0
+        entry = PooledTransaction(tx, sender, static.cost, size, self._arrivals, self._heads, sidecar)
+        if not self._append(entry, queue):
+            try:
+                entry = self._insert(entry, queue, local)
+            except PoolRejected:
+                if not local:
+                    self._left_out.note(tx)
+                raise
+        self._queues[sender] = queue
+        queue.local |= local
+        self._by_hash[tx_hash] = entry
+        self._bytes += size
+        if self._eviction is not None:
+            # the keys of other transactions can only have grown: EvictionOrder corrects these when it pops them
+            self._eviction.add(entry)
         self._arrivals += 1
         for listener in self.on_added:
             listener(tx, local)
@@ -244,17 +245,16 @@ class TxPool:
             return min(self._config.delegated_slots_max, self._config.sender_slots_max)
         return self._config.sender_slots_max
 
-    def _check(self, tx: Transaction, local: bool) -> Address:
-        """Check all rules that need no account state. Returns the sender; raises PoolRejected."""
+    def _check(self, tx: Transaction, size: int, local: bool) -> StaticCheck:
+        """Check all rules that need no account state. Raises PoolRejected."""
         config = self._config
         spec = self._spec
         if spec is None:
             raise PoolRejected(PoolCode.NO_HEAD, "transaction pool has no head yet")
-        size = len(tx.encode())
         if size > config.transaction_bytes_max:
             raise PoolRejected(PoolCode.OVERSIZED, oversized_message(size, config.transaction_bytes_max))
         try:
-            sender = check_static(tx, spec, self._chain_id, self._next.gas_limit).sender
+            static = check_static(tx, spec, self._chain_id, self._next.gas_limit)
         except InvalidTransaction as refusal:
             raise rejected_by_rules(refusal) from refusal
         if not local and tx.max_priority_fee_per_gas < config.tip_min:
@@ -262,7 +262,7 @@ class TxPool:
                 PoolCode.UNDERPRICED,
                 f"transaction underpriced: gas tip cap {tx.max_priority_fee_per_gas}, minimum needed {config.tip_min}",
             )
-        return sender
+        return static
 
     def _account(self, address: Address) -> SenderAccount:
         """The sender's account at the head. Raises PoolRejected for a contract account (EIP-3607)."""
@@ -281,29 +281,44 @@ class TxPool:
             delegated = delegation_target(code) is not None
         return SenderAccount(nonce=account.nonce, balance=account.balance, delegated=delegated)
 
-    def _admit(self, entry: PooledTransaction, queue: AccountQueue, local: bool) -> None:
-        """Put ``entry`` into its sender's queue. Raises PoolRejected, before any change, where a limit forbids it."""
-        old = queue.get(entry.tx.nonce)
+    def _append(self, entry: PooledTransaction, queue: AccountQueue) -> bool:
+        """Put ``entry`` at the end of its sender's queue, if no rule of ``_insert`` is concerned. Most are such."""
+        config = self._config
+        return (
+            len(self._by_hash) < config.slots_max
+            and self._bytes + entry.size <= config.bytes_max
+            and not entry.tx.authorization_list
+            and not self._counts_as_delegated(entry.sender, queue.account)
+            and queue.append(entry, config.sender_slots_max)
+        )
+
+    def _insert(self, entry: PooledTransaction, queue: AccountQueue, local: bool) -> PooledTransaction:
+        """Put ``entry`` anywhere into its sender's queue, and return it with its authorities.
+
+        Raises PoolRejected, before any change, where a limit forbids it.
+        """
+        tx = entry.tx
+        queue.check_funds(tx.nonce, entry.cost)
+        if self._counts_as_delegated(entry.sender, queue.account):
+            check_in_flight(tx.nonce, queue, self._config.delegated_slots_max)
+        if tx.authorization_list:
+            entry = replace(entry, authorities=authorities_of(tx))
+            check_authorities(entry.authorities, self._queues)
+        old = queue.get(tx.nonce)
         local = local or queue.local
         if old is not None:
-            if not may_replace(old.tx, entry.tx, self._config.price_bump_percent):
+            if not may_replace(old.tx, tx, self._config.price_bump_percent):
                 raise PoolRejected(PoolCode.REPLACEMENT_UNDERPRICED, "replacement transaction underpriced")
             self._make_room(entry, queue, local, places=0, size=entry.size - old.size)
         else:
             self._check_sender_bounds(entry, queue)
             self._make_room(entry, queue, local, places=1, size=entry.size)
-        self._queues[entry.sender] = queue
-        queue.local = local
         queue.put(entry)
         if old is not None:
             self._remove_from_index(old)
-        self._by_hash[entry.tx.hash] = entry
-        self._bytes += entry.size
         if entry.authorities:
             self._authorizations.add(entry)
-        if self._eviction is not None:
-            # the keys of other transactions can only have grown: EvictionOrder corrects these when it pops them
-            self._eviction.add(entry)
+        return entry
 
     def _check_sender_bounds(self, entry: PooledTransaction, queue: AccountQueue) -> None:
         config = self._config
@@ -394,11 +409,9 @@ class TxPool:
         for address in list(self._queues) if touched is None else touched:
             if address in self._queues:
                 self._update_sender(address)
-        for tx_hash in included_hashes:
-            # already dropped because its nonce is used, unless the block restored an earlier state (evm_revert)
-            entry = self._by_hash.get(tx_hash)
-            if entry is not None:
-                self._drop(entry)
+        # all are dropped because their nonces are used, unless the block restored an earlier state (evm_revert)
+        for tx_hash in self.known(included_hashes):
+            self._drop(self._by_hash[tx_hash])
         if rules_changed or gas_limit_fell:
             self._drop_invalid(spec, rules_changed)
         self._drop_expired()
