@@ -22,6 +22,38 @@ CONSENSUS_NUMBERS: Final = {
     "evidence": "Contradicting statements that no block holds yet.",
 }
 """Fields of evmesh_consensus with a metric each. Every engine has some of them."""
+REQUEST_KINDS_MAX: Final = 256
+"""So many combinations of method, time and outcome can wait for a scrape."""
+
+
+class RequestMetrics:
+    """Counts JSON-RPC requests. Most have the same method, time and outcome, so equal ones are added together later."""
+
+    def __init__(self, metrics: Metrics) -> None:
+        self._requests = metrics.counter(
+            "evmesh_rpc_requests_total", "JSON-RPC requests by method.", ("method", "outcome")
+        )
+        self._durations = metrics.histogram(
+            "evmesh_rpc_duration_seconds", "Time to answer a JSON-RPC request.", ("method",)
+        )
+        self._counts: dict[tuple[str, int, bool], int] = {}
+        metrics.before_scrape.append(self._add_counts)
+
+    def observe(self, method: str, elapsed_ms: int, succeeded: bool) -> None:
+        """Count a request that has ended."""
+        kind = method, elapsed_ms, succeeded
+        try:
+            self._counts[kind] += 1
+        except KeyError:
+            if len(self._counts) >= REQUEST_KINDS_MAX:
+                self._add_counts()
+            self._counts[kind] = 1
+
+    def _add_counts(self) -> None:
+        counts, self._counts = self._counts, {}
+        for (method, elapsed_ms, succeeded), count in counts.items():
+            self._requests.add(count, method, "ok" if succeeded else "error")
+            self._durations.observe(elapsed_ms / 1000, method, count=count)
 
 
 def register_node_metrics(metrics: Metrics, backend: Backend) -> None:

@@ -118,12 +118,11 @@ Amount: TypeAlias = Annotated[int, amount]
 
 def data(value: object, size: int | None = None) -> bytes:
     """Hex bytes; exactly ``size`` of them where given."""
-    if not isinstance(value, str):
-        raise ParameterError(f"cannot read {_type_name(value)} as hex data")
     try:
         return from_data(value, size)
     except HexError as error:
-        raise ParameterError(str(error)) from None
+        problem = str(error) if isinstance(value, str) else f"cannot read {_type_name(value)} as hex data"
+        raise ParameterError(problem) from None
 
 
 def address(value: object) -> Address:

@@ -37,6 +37,8 @@ STATE_WAIT_MS: Final = 3_000
 CREDIT_MS_MAX: Final = 500
 SHARE: Final = 5
 """Building may use one fifth of the time. Unused time is saved, up to CREDIT_MS_MAX."""
+_PENDING: Final = Tag.PENDING
+"""Every request looks for it, and Python 3.11 is slow at reading the members of an enum."""
 
 
 @frozen
@@ -78,7 +80,7 @@ class PendingBlocks:
     def prepare(self, arguments: list[Any]) -> Awaitable[None] | None:
         """Called with a method's arguments. If one is "pending" and the block is outdated, returns its rebuilding."""
         for argument in arguments:
-            if argument is Tag.PENDING:
+            if argument is _PENDING:
                 return self.refresh() if self._is_outdated() else None
         return None
 

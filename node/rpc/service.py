@@ -39,7 +39,7 @@ from evmesh.node.rpc.backend import Backend
 from evmesh.node.rpc.dispatch import Dispatcher
 from evmesh.node.rpc.errors import refused
 from evmesh.node.rpc.methods import DEV_METHODS, METHODS, Method
-from evmesh.node.rpc.node_metrics import register_node_metrics
+from evmesh.node.rpc.node_metrics import RequestMetrics, register_node_metrics
 from evmesh.node.rpc.older_blocks import OlderBlocks
 from evmesh.node.rpc.server import RpcServer, ServerConfig
 from evmesh.node.telemetry.metrics import Metrics
@@ -50,13 +50,6 @@ ALL_METHODS: Final[Mapping[str, Method]] = METHODS | DEV_METHODS
 def make_dispatcher(api: Api, metrics: Metrics) -> Dispatcher:
     """Create a dispatcher with all methods and their metrics."""
     backend = api.backend
-    requests = metrics.counter("evmesh_rpc_requests_total", "JSON-RPC requests by method.", ("method", "outcome"))
-    durations = metrics.histogram("evmesh_rpc_duration_seconds", "Time to answer a JSON-RPC request.", ("method",))
-
-    def observe(method: str, elapsed_ms: int, succeeded: bool) -> None:
-        requests.add(1, method, "ok" if succeeded else "error")
-        durations.observe(elapsed_ms / 1000, method)
-
     pinned = backend.chain.pinned
     methods = ALL_METHODS
     if backend.chain.genesis.consensus.dev:
@@ -72,7 +65,7 @@ def make_dispatcher(api: Api, metrics: Metrics) -> Dispatcher:
         clock=backend.runtime.clock,
         log=backend.log,
         limits=backend.limits,
-        observe=observe,
+        observe=RequestMetrics(metrics).observe,
         prepare=api.pending.prepare,
         fetch=None if pinned is None else pinned.fetch,
     )

@@ -69,14 +69,14 @@ class Histogram(_Metric):
         self.bounds = tuple(bounds)
         self.values: dict[Labels, tuple[list[int], list[float]]] = {}
 
-    def observe(self, value: float, *labels: str) -> None:
-        """Add a measurement."""
+    def observe(self, value: float, *labels: str, count: int = 1) -> None:
+        """Add a measurement, or ``count`` equal ones."""
         series = self.values.get(labels)
         if series is None:
             empty = ([0] * (len(self.bounds) + 1), [0.0])
             series = self.values.setdefault(_series(self.values, labels), empty)
-        series[0][bisect_left(self.bounds, value)] += 1
-        series[1][0] += value
+        series[0][bisect_left(self.bounds, value)] += count
+        series[1][0] += count * value
 
 
 def _series(values: Mapping[Labels, Any], labels: Labels) -> Labels:
@@ -92,6 +92,8 @@ class Metrics:
     def __init__(self) -> None:
         self._metrics: dict[str, Counter | Gauge | Histogram] = {}
         self._registry: Any = None
+        self.before_scrape: list[Callable[[], None]] = []
+        """Functions that add what they have counted elsewhere."""
 
     def counter(self, name: str, help_text: str, labels: Labels = ()) -> Counter:
         """Add a counter."""
@@ -142,6 +144,8 @@ class Metrics:
             HistogramMetricFamily,
         )
 
+        for add_counts in self.before_scrape:
+            add_counts()
         for metric in self._metrics.values():
             if isinstance(metric, Histogram):
                 family: Any = HistogramMetricFamily(metric.name, metric.help_text, labels=metric.labels)

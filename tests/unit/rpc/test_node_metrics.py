@@ -5,7 +5,10 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from evmesh.node.rpc.node_metrics import register_node_metrics
+import pytest
+
+from evmesh.node.rpc.node_metrics import REQUEST_KINDS_MAX, RequestMetrics, register_node_metrics
+from evmesh.node.telemetry.metrics import Metrics
 
 
 def samples(devnet: Any) -> dict[str, float]:
@@ -62,3 +65,19 @@ async def test_an_operator_finds_what_he_needs(devnet: Any) -> None:
         'evmesh_rpc_duration_seconds_bucket{le="0.025",method="eth_call"}',
     ):
         assert name in told, name
+
+
+def test_a_scrape_has_every_request_once_however_many_kinds_there_were() -> None:
+    metrics = Metrics()
+    requests = RequestMetrics(metrics)
+    times_ms = [0, 0, 0, *range(3 * REQUEST_KINDS_MAX), 700, 700]
+    for elapsed_ms in times_ms:
+        requests.observe("eth_call", elapsed_ms, True)
+        assert len(requests._counts) <= REQUEST_KINDS_MAX
+    requests.observe("eth_call", 0, False)
+    for _ in range(2):
+        found = dict(line.rsplit(" ", 1) for line in metrics.render().decode().splitlines())
+        assert float(found['evmesh_rpc_requests_total{method="eth_call",outcome="ok"}']) == len(times_ms)
+        assert float(found['evmesh_rpc_requests_total{method="eth_call",outcome="error"}']) == 1
+        assert float(found['evmesh_rpc_duration_seconds_bucket{le="0.001",method="eth_call"}']) == 6
+        assert float(found['evmesh_rpc_duration_seconds_sum{method="eth_call"}']) == pytest.approx(sum(times_ms) / 1000)
