@@ -283,15 +283,15 @@ class Payloads:
 
     def _without_slow(self, candidates: Sequence[Transaction], with_held: bool) -> Iterator[Transaction]:
         """Yield transactions that are not too slow. Times each: the builder executes it before it takes the next."""
-        clock = self._runtime.clock
+        clock, held = self._runtime.clock, None if with_held else self.ahead
+        ended_ms = clock.monotonic_ms()
         for tx in candidates:
-            left_out = (tx.hash in self._too_slow) if with_held else self.is_left_out(tx)
-            if left_out:
+            if (self._too_slow and tx.hash in self._too_slow) or (held is not None and tx.hash in held):
                 continue
-            began_ms = clock.monotonic_ms()
             self._tried = tx
             yield tx
-            elapsed_ms = clock.monotonic_ms() - began_ms
+            began_ms, ended_ms = ended_ms, clock.monotonic_ms()
+            elapsed_ms = ended_ms - began_ms
             if elapsed_ms > ALONE_MS_MAX:
                 self._log.warning(
                     "a transaction takes too long here: no more blocks with it", tx=tx.hash, ms=elapsed_ms

@@ -121,6 +121,10 @@ class TransactionResult:
         return isinstance(self.outcome, Success)
 
 
+Included: TypeAlias = tuple[bool, int, tuple[Log, ...], tuple[int, int] | None]
+"""What a block needs of a TransactionResult: ``succeeded``, ``gas_used``, ``logs`` and ``block_gas``."""
+
+
 def block_gas(used: int, for_state: int, floor: int, spec: Spec) -> tuple[int, int] | None:
     """What a transaction adds to the block's two sums: execution gas and state gas (EIP-7778, EIP-8037).
 
@@ -152,6 +156,14 @@ class BlockTables(ABC):
 
         ``call_gas``: drop all changes and logs, and give up if the message needs more gas. Code cannot notice that.
         None if the machine cannot. Then nothing has changed, and the caller must ``settle`` and execute it on the host.
+        """
+
+    @abstractmethod
+    def run_if_payable(self, tx: Transaction, sender: Address, gas: int, floor: int, funds: int) -> Included | None:
+        """As ``run_transaction``, for one that has passed ``check_static`` only. ``funds``: its maximum cost in wei.
+
+        None, without any effect, unless it covers the base fee, and its sender has its nonce, the funds and no code.
+        None also if the machine cannot. In both cases the caller must check it and use ``run_transaction``.
         """
 
     def run_system_call(self, caller: Address, target: Address, data: bytes, gas: int) -> Outcome | None:

@@ -78,7 +78,10 @@ def apply_block(
         run.start(operations, on_tables=True)
         for index, tx in enumerate(block.transactions):
             try:
-                run.apply(tx, tracer)
+                if tracer is None:
+                    run.include(tx)
+                else:
+                    run.apply(tx, tracer)
             except InvalidTransaction as refusal:
                 raise InvalidBlock(
                     BlockReason.INVALID_TRANSACTION,

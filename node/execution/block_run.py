@@ -1,7 +1,7 @@
 """Executes the transactions of one block. ``apply_block`` and ``build_block`` both use it.
 
 BlockRun(journal, environment) --start--> system calls
-                               --apply(tx)...--> receipts, gas, blob gas
+                               --include(tx) or apply(tx)...--> receipts, gas, blob gas
                                --finish--> withdrawals, requests -> Executed
 """
 
@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from evmesh.node.evm.machine import BlockTables, MessageMachine, Tracer, TransactionResult
+from evmesh.node.evm.machine import BlockTables, Included, MessageMachine, Tracer, TransactionResult
 from evmesh.node.evm.outcome import Outcome
 from evmesh.node.evm.spec import GAS_PER_BLOB
 from evmesh.node.execution.context import ExecutionContext, RootAfter, nowhere
@@ -24,7 +24,7 @@ from evmesh.node.execution.system_calls import (
     system_call,
 )
 from evmesh.node.execution.transaction import apply_transaction, warm_at_start
-from evmesh.node.execution.validity import CheckedTransaction, check_transaction, orders_of
+from evmesh.node.execution.validity import CheckedTransaction, check_static, check_transaction, orders_of
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.state.journal import JournaledState
@@ -116,6 +116,17 @@ class BlockRun:
             self.settle()
         return system_call(target, data, self._journal, self._context)
 
+    def include(self, tx: Transaction) -> None:
+        """As ``apply``, but quicker, for callers that only need the receipts."""
+        if self._tables is not None:
+            static = check_static(tx, self._spec, self._context.block.chain_id, self.gas_left)
+            gas = tx.gas_limit - static.intrinsic_gas
+            included = self._tables.run_if_payable(tx, static.sender, gas, static.floor_gas, static.cost)
+            if included is not None:
+                self._add_receipt(tx, included)
+                return
+        self.apply(tx)
+
     def apply(self, tx: Transaction, tracer: Tracer | None = None, any_nonce: bool = False) -> TransactionResult:
         """Check and execute the next transaction. Raises InvalidTransaction without changing anything."""
         environment = self._context.block
@@ -152,14 +163,18 @@ class BlockRun:
             self.settle()
             self._advance_access_index()
             result = apply_transaction(checked, self._journal, self._context, tracer)
-        self._gas_paid += result.gas_used
-        if result.block_gas is not None:
-            self._execution_gas += result.block_gas[0]
-            self._state_gas += result.block_gas[1]
         self._blob_gas_used += len(tx.blob_versioned_hashes) * GAS_PER_BLOB
-        status = int(result.succeeded) if self._state_root is None else self._state_root()
-        self._receipts.append(Receipt(tx.type, status, self._gas_paid, logs_bloom(result.logs), result.logs))
+        self._add_receipt(tx, (result.succeeded, result.gas_used, result.logs, result.block_gas))
         return result
+
+    def _add_receipt(self, tx: Transaction, included: Included) -> None:
+        succeeded, gas_used, logs, block_gas = included
+        self._gas_paid += gas_used
+        if block_gas is not None:
+            self._execution_gas += block_gas[0]
+            self._state_gas += block_gas[1]
+        status = (1 if succeeded else 0) if self._state_root is None else self._state_root()
+        self._receipts.append(Receipt(tx.type, status, self._gas_paid, logs_bloom(logs), logs))
 
     def _open_tables(self, unchanged: bool = False) -> None:
         """Execute transactions on tables of the virtual machine if it has these.

@@ -154,7 +154,7 @@ def _fill(
                 # a later candidate may be shorter; the sender's next nonces are then invalid and skipped
                 continue
         try:
-            run.apply(tx)
+            run.include(tx)
         except InvalidTransaction as refusal:
             skipped.append((tx, without_frames(refusal)))
             continue

@@ -1,6 +1,6 @@
 """Runs a block's transactions on native tables: reads each account and slot once from Python, and writes at the end.
 
-open_block ─▶ payer, run_transaction … ─▶ settle (write all changes) or abandon
+open_block ─▶ run_if_payable, or payer and run_transaction … ─▶ settle (write all changes) or abandon
 """
 
 from __future__ import annotations
@@ -9,12 +9,12 @@ import ctypes
 from collections.abc import Callable
 from typing import Final
 
-from evmesh.node.evm.machine import BlockTables, TransactionResult, block_gas
+from evmesh.node.evm.machine import BlockTables, Included, TransactionResult, block_gas
 from evmesh.node.evm.message import BlockEnvironment
 from evmesh.node.evm.native.arena import KEPT_BYTES, get
 from evmesh.node.evm.native.bridge import Bridge, Content
 from evmesh.node.evm.native.endings import outcome_of
-from evmesh.node.evm.native.object_functions import RunOrder
+from evmesh.node.evm.native.object_functions import OrderResults, RunOrder
 from evmesh.node.evm.native.rules import GAS_MAX
 from evmesh.node.evm.native.runtime import records
 from evmesh.node.evm.outcome import Outcome
@@ -59,6 +59,8 @@ class NativeTables(BlockTables):
         self._content = Content()
         self._listed = 0
         """The number of transactions so far."""
+        self._declined: Transaction | None = None
+        """The last that ``run_if_payable`` could not run. A second try would only repeat the work."""
 
     def payer(self, address: Address) -> tuple[int, int, bytes]:
         """The nonce, balance and code after the transactions so far."""
@@ -76,6 +78,34 @@ class NativeTables(BlockTables):
         self, tx: Transaction, sender: Address, price: int, gas: int, floor: int, call_gas: int = 0
     ) -> TransactionResult | None:
         """Apply a valid transaction. Returns None, without any effect, if only the plain machine can run it."""
+        ran = None if tx is self._declined else self._run(tx, sender, price, gas, floor, call_gas, None)
+        if ran is None:
+            return None
+        (status, gas_used, before_refund, left, state_left, output, logs), for_block = ran
+        outcome = outcome_of(self._bridge, status, left, state_left, output, self._spec)
+        if gas_used > MUCH_GAS:
+            self._bridge.arena.shrink_transaction()
+        return TransactionResult(gas_used, before_refund, outcome, logs, None, price, for_block)
+
+    def run_if_payable(self, tx: Transaction, sender: Address, gas: int, floor: int, funds: int) -> Included | None:
+        """Apply a transaction if compiled code finds that its sender can send it. Else None, without any effect."""
+        if tx.max_fee_per_gas < self._base_fee:
+            return None
+        ran = self._run(tx, sender, tx.effective_gas_price(self._base_fee), gas, floor, 0, funds)
+        if ran is None:
+            self._declined = tx
+            return None
+        (status, gas_used, _, _, _, _, logs), for_block = ran
+        if status == records.SENDER_UNFIT:
+            return None
+        if gas_used > MUCH_GAS:
+            self._bridge.arena.shrink_transaction()
+        return status == records.SUCCEEDED, gas_used, logs, for_block
+
+    def _run(
+        self, tx: Transaction, sender: Address, price: int, gas: int, floor: int, call_gas: int, funds: int | None
+    ) -> tuple[OrderResults, tuple[int, int] | None] | None:
+        """The results of the order, and its ``block_gas``. With ``funds`` compiled code checks the sender."""
         target = tx.to
         gas_limit = tx.gas_limit
         spec = self._spec
@@ -99,6 +129,7 @@ class NativeTables(BlockTables):
             gas_limit * price,
             price,
             price - self._base_fee if price > self._base_fee else 0,
+            funds or 0,
             gas_limit,
             gas,
             state_gas,
@@ -108,6 +139,8 @@ class NativeTables(BlockTables):
             spec.removes_empty,
             self._listed + 1 if self._lists and not call_gas else 0,
             call_gas,
+            funds is not None,
+            0 if funds is None else tx.nonce,
             False,
             used_max > SHORT_GAS,
         )
@@ -117,14 +150,10 @@ class NativeTables(BlockTables):
             raise bridge.interrupt
         if results is None:
             return None
-        status, gas_used, before_refund, left, state_left, output, logs = results
-        self._listed += 1
-        outcome = outcome_of(bridge, status, left, state_left, output, spec)
-        if gas_used > MUCH_GAS:
-            bridge.arena.shrink_transaction()
+        status, _, before_refund, _, state_left, _, _ = results
+        self._listed += status != records.SENDER_UNFIT
         for_state = state_gas - state_left if status == records.SUCCEEDED else 0
-        for_block = block_gas(before_refund, for_state, floor, spec)
-        return TransactionResult(gas_used, before_refund, outcome, logs, None, price, for_block)
+        return results, block_gas(before_refund, for_state, floor, spec)
 
     def run_system_call(self, caller: Address, target: Address, data: bytes, gas: int) -> Outcome | None:
         """Call ``target`` without value or fees. Returns None, without any effect, if the call must run on the host."""
@@ -134,7 +163,7 @@ class NativeTables(BlockTables):
         bridge = self._bridge
         results = self._run_order(
             bridge.arena.run.address, bridge.addresses, caller, target, data, b"",
-            0, 0, self._base_fee, 0, gas, gas, 0, 0, 1, False, True, 0, SHORT_GAS, True, False,
+            0, 0, self._base_fee, 0, 0, gas, gas, 0, 0, 1, False, True, 0, SHORT_GAS, False, 0, True, False,
         )  # fmt: skip
         if bridge.interrupt is not None:
             raise bridge.interrupt

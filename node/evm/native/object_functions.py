@@ -83,7 +83,8 @@ def _word(owner: object, offset: int) -> int:
     return ctypes.c_size_t.from_address(id(owner) + offset).value
 
 
-RunOrder = Callable[..., tuple[int, int, int, int, int, bytes, tuple[receipts.Log, ...]] | None]
+OrderResults = tuple[int, int, int, int, int, bytes, tuple[receipts.Log, ...]]
+RunOrder = Callable[..., OrderResults | None]
 """See interpreter/orders.py."""
 
 

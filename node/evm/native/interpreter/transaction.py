@@ -25,12 +25,14 @@ from evmesh.node.evm.native.runtime.changes import list_changes
 from evmesh.node.evm.native.runtime.logs import transfer
 from evmesh.node.evm.native.runtime.records import (
     CALL,
+    CODE_LOADED,
     EXISTS,
     GIVEN_UP,
     HAS_STORAGE,
     PRECOMPILE,
     ROW_BYTES,
     RUNNING,
+    SENDER_UNFIT,
     SUCCEEDED,
     TOUCHED,
     WARM,
@@ -213,9 +215,16 @@ def run_code(run: Run, frame: Frame) -> None:
         call_handler(first, frame, frame.pc, frame.sp, frame.gas, run.rows)
 
 
+@inline
+def is_fit(sender: Account, order: Order) -> bool:
+    """Whether the account has the order's nonce and funds, and is known to have no code."""
+    has_no_code: bool = (sender.flags & CODE_LOADED) != 0 and sender.code_size == 0
+    return has_no_code and sender.nonce == order.nonce and sender.balance >= order.funds
+
+
 @apart
 def run_transaction(run: Run, frame: Frame, order: Order, data: ptr) -> None:
-    """Run a transaction. Afterwards ``order.status`` is the status of the message, or GIVEN_UP.
+    """Run a transaction. Afterwards ``order.status`` is the status of the message, SENDER_UNFIT or GIVEN_UP.
 
     ``frame`` needs its memory and stack.
     """
@@ -223,6 +232,9 @@ def run_transaction(run: Run, frame: Frame, order: Order, data: ptr) -> None:
     order.status = GIVEN_UP
     sender = find_account(run, order.sender)
     if unlikely(is_null(sender)):
+        return
+    if order.checks_sender != 0 and unlikely(not is_fit(sender, order)):
+        order.status = SENDER_UNFIT
         return
     target = find_account(run, order.target)
     if unlikely(is_null(target)):

@@ -25,6 +25,8 @@ UNPAID_DEPOSIT: Final = 14
 """Not enough gas to store new code."""
 UNPAID_STIPEND: Final = 15
 """SSTORE with no more gas than a call's stipend."""
+SENDER_UNFIT: Final = 98
+"""The transaction has not started: its sender has code, another nonce or too little ether."""
 GIVEN_UP: Final = 99
 """A table or an area is full, or Python could not answer. The plain machine runs the message again."""
 
@@ -320,7 +322,7 @@ class Slot(Struct):
 
 
 class Order(Struct):
-    """A valid transaction and its results. Wei are words, gas is i64."""
+    """A transaction and its results. Wei are words, gas is i64."""
 
     sender: u256
     target: u256
@@ -330,6 +332,8 @@ class Order(Struct):
     price: u256
     tip: u256
     """The coinbase's part of the gas price."""
+    funds: u256
+    """With ``checks_sender``: the balance that the sender needs."""
     gas_limit: i64
     gas: i64
     """The gas for the message."""
@@ -343,6 +347,9 @@ class Order(Struct):
     """0, or the number for the transaction's changes in the list."""
     call_gas: i64
     """0 for a transaction. For a call that must be short, the gas that it may use; its changes are reverted."""
+    checks_sender: u64
+    """Not 0 if the caller has not compared the sender's account with ``nonce`` and ``funds``."""
+    nonce: u64
     is_system_call: u64
     is_long: u64
     """Not 0 if other threads of Python may run meanwhile."""

@@ -13,9 +13,11 @@ import pytest
 from evmesh.node.evm.native.block_tables import NativeTables
 from evmesh.node.evm.native.bridge import Bridge
 from evmesh.node.evm.native.machine import NativeMachine
+from evmesh.node.evm.native.runtime.records import SENDER_UNFIT
 from evmesh.node.evm.opcodes import Opcode
 from evmesh.node.evm.spec import Spec
 from evmesh.node.execution.block import apply_block, transactions_root
+from evmesh.node.execution.builder import build_block
 from evmesh.node.forks import amsterdam, cancun, osaka, petersburg
 from evmesh.node.primitives.scalars import GWEI, Address, Hash32
 from evmesh.node.state.genesis_state import GenesisAccount
@@ -106,14 +108,15 @@ def same(machine: NativeMachine, txs: list[Transaction], spec: Spec = osaka.SPEC
 def counted(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
     """Whether each transaction ran on the tables."""
     seen: list[bool] = []
-    run = NativeTables.run_transaction
+    run = NativeTables._run
 
     def watched(self, *args):
         ran = run(self, *args)
-        seen.append(ran is not None)
+        if ran is None or ran[0][0] != SENDER_UNFIT:
+            seen.append(ran is not None)
         return ran
 
-    monkeypatch.setattr(NativeTables, "run_transaction", watched)
+    monkeypatch.setattr(NativeTables, "_run", watched)
     return seen
 
 
@@ -337,3 +340,44 @@ def test_results_and_logs_leave_nothing_in_memory(native_machine: NativeMachine)
 
     before = allocated_after(3)
     assert allocated_after(40) - before < 1000  # each leak would be 2000
+
+
+def valid_or_not(chance: Random, world: World, count: int) -> list[Transaction]:
+    """Transactions at and beyond the edges of what their senders can send after the earlier ones."""
+    txs: list[Transaction] = []
+    for _ in range(count):
+        sender, built = chance.randrange(5), world.build(txs)
+        after = built.result.diff.accounts.get(SENDERS[sender])
+        nonce = sum(tx.sender == SENDERS[sender] for tx in built.block.transactions)
+        balance = world.balance(SENDERS[sender]) if after is None else after.balance
+        price = chance.choice((0, 0, 0, 0, 5 * GWEI, -1)) + (built.block.header.base_fee_per_gas or 1)
+        most = max(0, balance - 300_000 * price)
+        fees = {"max_fee_per_gas": price, "max_priority_fee_per_gas": min(price, GWEI)}
+        txs.append(
+            transaction(
+                sender,
+                nonce=max(0, nonce + chance.choice((0,) * 8 + (-1, 1, 2**63))),
+                to=chance.choice((COUNTER, PROBE, FAILING, BURNER, SENDERS[chance.randrange(4)])),
+                gas_limit=300_000,
+                value=chance.choice((0, 0, 0, 1, most, most + 1, 2**256 - 1)),
+                **(fees if world.spec.has_base_fee else {"gas_price": price}),
+            )
+        )
+    return txs
+
+
+@pytest.mark.parametrize("spec", [amsterdam.SPEC, osaka.SPEC, petersburg.SPEC], ids=lambda spec: spec.name)
+@pytest.mark.parametrize("seed", range(4))
+def test_compiled_code_takes_and_skips_the_same_transactions(
+    native_machine: NativeMachine, spec: Spec, seed: int
+) -> None:
+    with_code = {
+        SENDERS[3]: GenesisAccount(balance=10**19, code=b"\xef\x01\x00" + DELEGATE),
+        SENDERS[4]: GenesisAccount(balance=10**19, code=b"\0"),
+    }
+    world = World(ALLOC | with_code, spec)
+    txs = valid_or_not(Random(seed), world, 40)
+    plain, native = world.build(txs), build_block(world.parent(), world.attributes(), txs, spec, native_machine)
+    assert min(len(plain.skipped), len(plain.block.transactions)) >= 3
+    assert (native.block, native.result) == (plain.block, plain.result)
+    assert [(tx, str(why)) for tx, why in native.skipped] == [(tx, str(why)) for tx, why in plain.skipped]
