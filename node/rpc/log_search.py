@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Coroutine, Iterable
+from collections.abc import Coroutine, Iterable, Iterator
+from operator import attrgetter
 from typing import Any, Final, TypeAlias
 
 import orjson
@@ -25,6 +26,8 @@ INLINE_POLL_BLOCKS_MAX: Final = 16
 """The most blocks that a poll searches on the event loop, however small they are."""
 INLINE_ALTERNATIVES_MAX: Final = 32
 """A search for more addresses and topics runs in the worker thread."""
+SORTED_BLOCKS: Final = 16_384
+"""A search reads so many blocks in any order. Their summaries take 3 MB."""
 
 Sections: TypeAlias = Iterable[Iterable[Header | BlockSummary]]
 Answer: TypeAlias = Logs | Coroutine[Any, Any, Logs]
@@ -97,9 +100,11 @@ class LogSearch:
         database, limits = self._chain.store.database, self._limits
         reader = LogReader(database, wanted)
         logs_left, bytes_left = limits.logs_max, limits.log_bytes_max
-        for blocks in sections:
-            deadline.check()
-            for block in blocks:
+        for blocks in _in_portions(sections, deadline):
+            texts: dict[int, orjson.Fragment] = {}
+            # In the order of the database's keys, so that reads share pages. Otherwise mapping a page, and releasing it
+            # again, takes longer than all else.
+            for block in sorted(blocks, key=attrgetter("hash")):
                 deadline.check()
                 count, size, text = reader.read(stored_block(database, block), logs_left, bytes_left)
                 logs_left, bytes_left = logs_left - count, bytes_left - size
@@ -108,5 +113,18 @@ class LogSearch:
                 if bytes_left < 0:
                     raise RpcError(LIMIT_EXCEEDED, f"query returned more than {limits.log_bytes_max} bytes of log data")
                 if count:
-                    answer.append(orjson.Fragment(text))
+                    texts[block.number] = orjson.Fragment(text)
+            answer += map(texts.__getitem__, sorted(texts))
         return answer
+
+
+def _in_portions(sections: Sections, deadline: Deadline) -> Iterator[list[Header | BlockSummary]]:
+    """Join sections until they have SORTED_BLOCKS blocks. Raises RpcError after the deadline."""
+    blocks: list[Header | BlockSummary] = []
+    for section in sections:
+        deadline.check()
+        blocks += section
+        if len(blocks) >= SORTED_BLOCKS:
+            yield blocks
+            blocks = []
+    yield blocks

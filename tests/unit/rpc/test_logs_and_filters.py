@@ -8,7 +8,8 @@ from typing import Any
 
 import pytest
 
-from evmesh.node.rpc import filters
+from evmesh.node.chain import blooms
+from evmesh.node.rpc import filters, log_search
 from evmesh.node.rpc.backend import RpcLimits
 
 
@@ -312,3 +313,17 @@ async def test_a_poll_reads_few_blocks_on_the_event_loop(devnet: Any, blocks: in
         await devnet.mine()
     devnet.api.lane._queued_max = 0
     assert ("result" in await devnet.request("eth_getFilterChanges", key)) is on_the_loop
+
+
+@pytest.mark.parametrize("sorted_blocks", [1, 7, 1000])
+async def test_blocks_are_read_by_hash_and_their_logs_come_by_number(
+    devnet: Any, rpc: Any, monkeypatch: pytest.MonkeyPatch, sorted_blocks: int
+) -> None:
+    monkeypatch.setattr(blooms, "SECTION_BLOCKS", 4)
+    monkeypatch.setattr(log_search, "SORTED_BLOCKS", sorted_blocks)
+    for value in range(0, 40, 2):
+        await emit(devnet, rpc, value, value + 1)
+    read, stored_block = [], log_search.stored_block
+    monkeypatch.setattr(log_search, "stored_block", lambda *given: read.append(given[1].hash) or stored_block(*given))
+    assert values(await devnet.ask("eth_getLogs", {"fromBlock": "earliest"})) == list(range(40))
+    assert (read == sorted(read)) is (sorted_blocks >= 20)
