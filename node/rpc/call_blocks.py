@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
+from typing import Final
 
 from evmesh.node.chain.chain import Chain
 from evmesh.node.evm.spec import Spec
@@ -20,6 +21,9 @@ from evmesh.node.rpc.parameters import BlockId
 from evmesh.node.state.overrides import overridden
 from evmesh.node.types.blocks import Header
 
+BRIEF_CODE_BYTES_MAX: Final = 64 * 1024
+"""A short call can load more code from the chain than this."""
+
 
 @frozen
 class CallBlock:
@@ -28,6 +32,8 @@ class CallBlock:
     header: Header
     setup: CallSetup
     has_overrides: bool
+    is_slow_to_start: bool = False
+    """Whether the overrides have much code, or change the precompiles. No gas pays for preparing these."""
 
 
 class CallBlocks:
@@ -49,29 +55,35 @@ class CallBlocks:
         if last is not None and last.setup.view is view and (last.header is header or last.header == header):
             return last
         backend, chain = self._backend, self._backend.chain
-        spec = _rules(chain, header, state, changes)
+        spec = unmoved = _rules(chain, header, changes)
+        code_bytes = 0
+        if state is not None:
+            spec = _with_moves(spec, state)
+            view = overridden(view, state.accounts)
+            code_bytes = sum([len(account.code or b"") for account in state.accounts.values()])
         context = execution_context(header, spec, backend.vm, chain.chain_id, _known_hashes(chain, header))
         if changes is not None:
             context = replace(context, block=changes.applied_to(context.block))
-        if state is not None:
-            view = overridden(view, state.accounts)
-        found = CallBlock(header, CallSetup(view, context, backend.limits.gas_cap), has_overrides)
+        is_slow_to_start = spec is not unmoved or code_bytes > BRIEF_CODE_BYTES_MAX
+        found = CallBlock(header, CallSetup(view, context, backend.limits.gas_cap), has_overrides, is_slow_to_start)
         if not has_overrides:
             self._last = found
         return found
 
 
-def _rules(chain: Chain, header: Header, state: StateOverrides | None, changes: BlockOverrides | None) -> Spec:
-    """The fork's rules for the block, with overridden number and time, and moved precompiles. Raises RpcError."""
+def _rules(chain: Chain, header: Header, changes: BlockOverrides | None) -> Spec:
+    """The fork's rules for the block, with overridden number and time."""
     if changes is not None and (changes.number is not None or changes.time is not None):
         header = replace(
             header,
             number=header.number if changes.number is None else changes.number,
             timestamp=header.timestamp if changes.time is None else changes.time,
         )
-    spec = chain.spec_for(header)
-    if state is None:
-        return spec
+    return chain.spec_for(header)
+
+
+def _with_moves(spec: Spec, state: StateOverrides) -> Spec:
+    """The rules with moved precompiles; ``spec`` itself if none is concerned. Raises RpcError."""
     try:
         return with_moved_precompiles(spec, state.moves)
     except OverrideError as error:

@@ -13,6 +13,7 @@ from evmesh.node.evm.interpreter import Interpreter
 from evmesh.node.primitives.scalars import Address
 from evmesh.node.rpc import brief_calls
 from evmesh.node.rpc.brief_calls import CREDIT_MS_MAX, LONG_KEPT, BriefCalls, BriefMachine
+from evmesh.node.rpc.call_blocks import BRIEF_CODE_BYTES_MAX
 from evmesh.node.rpc.call_parameters import call_request
 from evmesh.node.rpc.eth_calls import eth_call
 from evmesh.node.state.pinned import NotHere
@@ -264,3 +265,34 @@ async def test_a_failed_read_of_the_state_does_not_change_later_calls(brief, mon
         patched.setattr(TrieView, read, missing)
         assert "missing trie node" in (await brief.error("eth_call", call))["message"]
     assert int(await brief.ask("eth_call", call), 16) == 7
+
+
+OVERRIDDEN = "0x" + "b7" * 20
+
+
+@pytest.mark.parametrize(
+    ("overrides", "at_once"),
+    [
+        ([{OVERRIDDEN: {"stateDiff": {"0x" + "00" * 32: "0x" + "07" * 32}}}], True),
+        ([None, {"number": "0x99"}], True),
+        ([{OVERRIDDEN: {"code": "0x" + CODES["a5"]}}], False),
+        ([{OVERRIDDEN: {"code": "0x" + CODES["a1"].ljust(2 * BRIEF_CODE_BYTES_MAX, "0")}}], True),
+        ([{"0x" + key * 20: {"code": "0x" + "00" * (BRIEF_CODE_BYTES_MAX // 2 + 1)} for key in ("e1", "e2")}], False),
+        ([{f"0x{4:040x}": {"movePrecompileToAddress": "0x" + "e1" * 20}}], False),
+    ],
+    ids=["slot", "block", "endless code", "most code", "too much code", "moved precompile"],
+)
+async def test_small_overrides_stay_on_the_loop(brief: Any, overrides: list[Any], at_once: bool) -> None:
+    await brief.ask("eth_call", {"to": OVERRIDDEN})
+    shared = brief.api.brief._tables._opened
+    call = {"to": OVERRIDDEN, "gas": hex(1_000_000)}
+    request = {"jsonrpc": "2.0", "id": 1, "method": "eth_call", "params": [call, "latest", *overrides]}
+    told, here, lane = await answers(brief, orjson.dumps(request))
+    assert (told, here) == (at_once, lane)
+    assert brief.api.brief._tables._opened is shared
+    assert int(await brief.ask("eth_call", call), 16) == 0
+    brief.api.brief.may_estimate = True
+    estimate = brief.dispatcher.begin(orjson.dumps(request | {"method": "eth_estimateGas"}))
+    assert iscoroutine(estimate) is (not at_once or isinstance(brief.backend.vm, Interpreter))
+    if iscoroutine(estimate):
+        await estimate
