@@ -32,15 +32,15 @@ Location = tuple[Hash32, int]
 class Backlog:
     """Entries that the database may not have yet."""
 
-    blocks: Mapping[Hash32, Mapping[int, bytes]]
-    """For each block and part, its entries joined together. An entry is a transaction's hash and index (4 bytes)."""
+    blocks: dict[Hash32, Mapping[int, bytes]]
+    """For each block (oldest first) and part, its entries joined together. An entry is a transaction's hash and index (4 bytes)."""
 
     def find(self, transaction_hash: bytes) -> Location | None:
         """Where a transaction is, if it is in the backlog."""
         if len(transaction_hash) != 32:
             return None
         part = _part_of(transaction_hash)
-        for block_hash, parts in self.blocks.items():
+        for block_hash, parts in reversed(self.blocks.items()):
             entries = parts.get(part, b"")
             at = entries.find(transaction_hash)
             if at >= 0 and at % _ENTRY_BYTES == 0:
@@ -72,11 +72,12 @@ class TransactionIndex:
 
     def location(self, transaction_hash: bytes) -> Location | None:
         """Where a canonical transaction is."""
-        backlog = self.backlog  # first, because a write may move the entry to the database meanwhile
+        # The backlog first: it has what clients wait for, and a write may move an entry to the database meanwhile.
+        found = self.backlog.find(transaction_hash)
+        if found is not None:
+            return found
         raw = self._database.get(schema.transaction(transaction_hash))
-        if raw is None:
-            return backlog.find(transaction_hash)
-        return Hash32(raw[:32]), int.from_bytes(raw[32:], "big")
+        return None if raw is None else (Hash32(raw[:32]), int.from_bytes(raw[32:], "big"))
 
     def stage(self, batch: Batch, added: Sequence[Block], removed: Sequence[Block] = ()) -> Backlog:
         """Delete the entries of the removed blocks, and index the added ones. Returns the new backlog."""

@@ -231,20 +231,20 @@ LOG_TEMPLATES: Final = {False: _LOG_FIELDS + b"false}", True: _LOG_FIELDS + b"tr
 def receipt(block: Contents | Excerpt, index: int, blob_base_fee: Callable[[Header], int | None]) -> Json:
     """A receipt, with fields of its transaction. ``blob_base_fee`` returns a block's price of blob gas in wei."""
     where, tx, value = block.header, block.transactions[index], block.receipts[index]
-    tx_hash = tx.hash
+    tx_hash, sender = tx.hash, tx.sender
     logs = enumerate(value.logs, block.logs_before[index])
-    answer: Json = {
-        "blockHash": to_data(where.hash),
+    answer: Json = {  # without to_data, because clients ask for the receipt of every transaction
+        "blockHash": "0x" + where.hash.hex(),
         "blockNumber": to_quantity(where.number),
-        "contractAddress": to_data(create_address(tx.sender, tx.nonce)) if tx.to is None else None,
+        "contractAddress": to_data(create_address(sender, tx.nonce)) if tx.to is None else None,
         "cumulativeGasUsed": to_quantity(value.cumulative_gas_used),
         "effectiveGasPrice": to_quantity(tx.effective_gas_price(where.base_fee_per_gas or 0)),
-        "from": to_data(tx.sender),
+        "from": "0x" + sender.hex(),
         "gasUsed": to_quantity(block.gas_used(index)),
         "logs": [log(item, where, tx_hash, index, log_index) for log_index, item in logs],
-        "logsBloom": to_data(value.bloom),
-        "to": optional_data(tx.to),
-        "transactionHash": to_data(tx_hash),
+        "logsBloom": "0x" + value.bloom.hex(),
+        "to": None if tx.to is None else "0x" + tx.to.hex(),
+        "transactionHash": "0x" + tx_hash.hex(),
         "transactionIndex": to_quantity(index),
         "type": to_quantity(tx.ordinary_type),
     }
