@@ -48,9 +48,7 @@ def with_needs(
         raise BadInput(f"{path}: alloc lacks contracts that every block calls: {named}", _ADD_THEM)
     elif missing:
         report(f"warning: {path}: the chain will stop at the fork unless these contracts are deployed before: {named}")
-    whole = replace(
-        genesis, alloc={**genesis.alloc, **{contract.address: contract.account for contract in missing}}, _state=[]
-    )
+    whole = replace(genesis, alloc={**genesis.alloc, **{contract.address: contract.account for contract in missing}})
     for fork, timestamp, spec in _forks(genesis):
         _try_block(whole, path, fork, timestamp, spec)
     return document
@@ -112,7 +110,7 @@ def _try_block(genesis: Genesis, path: Path, fork: str, timestamp: int, spec: Sp
     """Build an empty block with the rules of a fork, on a state that only has the contracts that it calls."""
     called = [*_required(spec), *(call.address for call in spec.system_calls)]
     alloc = {address: genesis.alloc[address] for address in called if address in genesis.alloc}
-    small = replace(genesis, alloc=alloc, _state=[])
+    small = replace(genesis, alloc=alloc)
     state = small.state
 
     def node(node_hash: bytes) -> bytes | None:

@@ -98,7 +98,7 @@ def _blueprint(scenario: Scenario) -> Blueprint:
     contract = made.genesis.alloc.get(VALIDATOR_CONTRACT)
     if contract is not None and "convictions" not in scenario.without:
         alloc[VALIDATOR_CONTRACT] = contract
-    return replace(made, genesis=replace(made.genesis, alloc=alloc, _state=[]))
+    return replace(made, genesis=replace(made.genesis, alloc=alloc))
 
 
 class WiredSimulation(Simulation):

@@ -142,7 +142,7 @@ class Genesis:
     parent_hash: Hash32 = ZERO_HASH
     parent_beacon_block_root: Hash32 = ZERO_HASH
     number: int = 0
-    _state: list[CommitResult] = field(default_factory=list, repr=False, compare=False)
+    _state: CommitResult | None = field(default=None, init=False, repr=False, compare=False)
     _state_root: Hash32 | None = field(default=None, init=False, repr=False, compare=False)
 
     @property
@@ -178,20 +178,20 @@ class Genesis:
             parent_hash=start.block_hash,
             timestamp=start.timestamp + 1,
             base_fee_per_gas=start.base_fee if self.base_fee_per_gas else self.base_fee_per_gas,
-            _state=[],
         )
 
     @property
     def state(self) -> CommitResult:
         """The state trie with the accounts of ``alloc``. It is kept until ``forget_state``."""
-        if not self._state:
-            self._state.append(state_from_alloc(self.alloc))
-        return self._state[0]
+        state = self._state or state_from_alloc(self.alloc)
+        remember(self, "_state", state)
+        return state
 
     def forget_state(self) -> None:
         """Free the memory of the state trie, once a database has it. Its root stays known."""
-        if self._state:
-            remember(self, "_state_root", self._state.pop().root)
+        if self._state is not None:
+            remember(self, "_state_root", self._state.root)
+            remember(self, "_state", None)
 
     def block(self) -> Block:
         """The genesis block. Its header has the fields of its fork."""

@@ -33,7 +33,7 @@ class Backlog:
     """Entries that the database may not have yet."""
 
     blocks: dict[Hash32, Mapping[int, bytes]]
-    """For each block (oldest first) and part, its entries joined together. An entry is a transaction's hash and index (4 bytes)."""
+    """For each block, oldest first, and each part: the joined entries, each a transaction's hash and 4-byte index."""
 
     def find(self, transaction_hash: bytes) -> Location | None:
         """Where a transaction is, if it is in the backlog."""

@@ -127,9 +127,7 @@ def simulation_on(processors: Processors, nodes: int, engine: str, gas_limit: in
     world.SkewedClock = Clock  # type: ignore[misc]
     blueprint = make_blueprint(1, nodes, engine=engine, hardfork="amsterdam")
     contract = GenesisAccount(nonce=1, code=bundled("Work").runtime_code)
-    genesis = replace(
-        blueprint.genesis, gas_limit=gas_limit, alloc={**blueprint.genesis.alloc, WORK: contract}, _state=[]
-    )
+    genesis = replace(blueprint.genesis, gas_limit=gas_limit, alloc={**blueprint.genesis.alloc, WORK: contract})
     return Simulation(1, blueprint=replace(blueprint, genesis=genesis))
 
 

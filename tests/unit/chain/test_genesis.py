@@ -1,11 +1,13 @@
 """genesis.json: read, refused with the field's name, and the same block on every node."""
 
 import json
+from dataclasses import replace
 
 import pytest
 
 from evmesh.network.hardfork import Hardfork
 from evmesh.node.chain.genesis import GenesisError, genesis_from_json, parse_genesis
+from evmesh.node.crypto.hashes import EMPTY_TRIE_ROOT
 from tests.builders import genesis_json, make_chain, make_genesis
 
 
@@ -147,3 +149,13 @@ def test_a_chain_does_not_keep_the_first_state_in_memory() -> None:
     assert genesis.block().header == chain.head
     assert not genesis._state
     assert make_chain(genesis=genesis).store.node(chain.head.state_root) is not None
+
+
+@pytest.mark.parametrize("forgotten", [False, True])
+def test_a_copy_with_other_accounts_has_their_state(forgotten: bool) -> None:
+    genesis = make_genesis()
+    root = genesis.block().header.state_root
+    if forgotten:
+        genesis.forget_state()
+    assert replace(genesis, alloc={}).block().header.state_root == EMPTY_TRIE_ROOT
+    assert genesis.block().header.state_root == genesis.state.root == root
