@@ -18,7 +18,8 @@ from evmesh.node.primitives import rlp
 from evmesh.node.primitives.scalars import Hash32
 from evmesh.node.types.blocks import Block, Header, split_body
 from evmesh.node.types.receipts import Receipt, decode_own_receipt, gas_and_log_count, split_own_receipts
-from evmesh.node.types.transactions import Transaction, encoding_in, from_block_item, restore_senders, size_of_all
+from evmesh.node.types.transaction_lists import size_of_all
+from evmesh.node.types.transactions import Transaction, encoding_in, from_block_item, restore_senders
 
 TRANSFER_BYTES: Final = 1_024
 """The memory of a decoded transfer."""

@@ -31,7 +31,7 @@ from evmesh.node.types.blocks import Block, Header, changed
 from evmesh.node.types.invalid import BlockReason, InvalidBlock, InvalidTransaction, check_equal
 from evmesh.node.types.operations import Operation
 from evmesh.node.types.receipts import Receipt
-from evmesh.node.types.transactions import encode_block_items, encodings_of, size_of_all
+from evmesh.node.types.transaction_lists import encode_block_items, encodings_of, size_of_all
 
 HEADER_BYTES_MAX: Final = 1_024
 """More than a header has without its extra data, with all prefixes of the block's lists."""

@@ -33,7 +33,8 @@ from evmesh.node.runtime.task_scope import TaskScope
 from evmesh.node.txpool.pool import TxPool
 from evmesh.node.types.blocks import Block
 from evmesh.node.types.invalid import InvalidTransaction
-from evmesh.node.types.transactions import Transaction, decode, encodings_of, hashes_of, size_of_all
+from evmesh.node.types.transaction_lists import encodings_of, hashes_of, size_of_all
+from evmesh.node.types.transactions import Transaction, decode
 
 COMPACT: Final = "consensus/compact"
 """Topic, and the key in the hello of nodes that understand it."""

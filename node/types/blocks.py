@@ -21,6 +21,7 @@ from evmesh.node.primitives.scalars import ZERO_HASH, Address, Hash32
 from evmesh.node.types import transactions
 from evmesh.node.types.invalid import BlockReason, InvalidBlock
 from evmesh.node.types.receipts import BLOOM_BYTES
+from evmesh.node.types.transaction_lists import encode_block_items, hashes_of
 from evmesh.node.types.transactions import Transaction
 
 NO_NONCE: Final = b"\x00" * 8
@@ -280,7 +281,7 @@ class Block:
         """The hashes of the transactions, in their order."""
         if self.is_packed:
             return [keccak256(transactions.encoding_in(item)) for item in self.transaction_items()]
-        return transactions.hashes_of(self.transactions)
+        return hashes_of(self.transactions)
 
     def transaction_items(self) -> list[bytes]:
         """The transactions as the body encodes them."""
@@ -293,7 +294,7 @@ class Block:
             others = rlp.encode_list([ommer.encode() for ommer in self.ommers])
             if self.withdrawals is not None:
                 others += rlp.encode_list([withdrawal.encode() for withdrawal in self.withdrawals])
-            items = transactions.encode_block_items(self.transactions) + others
+            items = encode_block_items(self.transactions) + others
             remember(self, "_items", items)
         return items
 

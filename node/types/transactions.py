@@ -208,28 +208,6 @@ class Transaction:
         return raw if self.type == LEGACY else rlp.encode(raw)
 
 
-def encodings_of(transactions: Iterable[Transaction]) -> list[bytes]:
-    """The canonical encodings, without a call for each that is cached."""
-    return [tx._raw or tx.encode() for tx in transactions]
-
-
-def size_of_all(transactions: Iterable[Transaction]) -> int:
-    """The bytes of all canonical encodings."""
-    return sum(map(len, encodings_of(transactions)))
-
-
-def hashes_of(transactions: Iterable[Transaction]) -> list[Hash32]:
-    """The hashes, without a call for each that is cached."""
-    return [tx._hash or tx.hash for tx in transactions]
-
-
-def encode_block_items(transactions: Sequence[Transaction]) -> bytes:
-    """The transaction list of a block."""
-    if LEGACY in [tx.type for tx in transactions]:
-        return rlp.encode_list([tx.block_item() for tx in transactions])
-    return rlp.encode(encodings_of(transactions))
-
-
 def known_senders(transactions: Iterable[Transaction]) -> bytes:
     """The senders, one after the other, to be stored with their block. Empty unless all are recovered already."""
     senders = [tx._sender or b"" for tx in transactions]
