@@ -283,10 +283,11 @@ class Payloads:
 
     def _without_slow(self, candidates: Sequence[Transaction], with_held: bool) -> Iterator[Transaction]:
         """Yield transactions that are not too slow. Times each: the builder executes it before it takes the next."""
-        clock, held = self._runtime.clock, None if with_held else self.ahead
+        clock = self._runtime.clock
         ended_ms = clock.monotonic_ms()
         for tx in candidates:
-            if (self._too_slow and tx.hash in self._too_slow) or (held is not None and tx.hash in held):
+            left_out = (tx.hash in self._too_slow) if with_held else self.is_left_out(tx)
+            if left_out:
                 continue
             self._tried = tx
             yield tx

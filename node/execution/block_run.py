@@ -173,7 +173,7 @@ class BlockRun:
         if block_gas is not None:
             self._execution_gas += block_gas[0]
             self._state_gas += block_gas[1]
-        status = (1 if succeeded else 0) if self._state_root is None else self._state_root()
+        status = int(succeeded) if self._state_root is None else self._state_root()
         self._receipts.append(Receipt(tx.type, status, self._gas_paid, logs_bloom(logs), logs))
 
     def _open_tables(self, unchanged: bool = False) -> None:

@@ -32,8 +32,11 @@ class CallBlock:
     header: Header
     setup: CallSetup
     has_overrides: bool
-    is_slow_to_start: bool = False
-    """Whether the overrides have much code, or change the precompiles. No gas pays for preparing these."""
+    is_slow: bool = False
+    """Whether the overrides cause work that no gas pays for: much code, other precompiles, or another block number.
+
+    With another number, BLOCKHASH can follow a whole side branch.
+    """
 
 
 class CallBlocks:
@@ -64,8 +67,8 @@ class CallBlocks:
         context = execution_context(header, spec, backend.vm, chain.chain_id, _known_hashes(chain, header))
         if changes is not None:
             context = replace(context, block=changes.applied_to(context.block))
-        is_slow_to_start = spec is not unmoved or code_bytes > BRIEF_CODE_BYTES_MAX
-        found = CallBlock(header, CallSetup(view, context, backend.limits.gas_cap), has_overrides, is_slow_to_start)
+        is_slow = spec is not unmoved or code_bytes > BRIEF_CODE_BYTES_MAX or context.block.number != header.number
+        found = CallBlock(header, CallSetup(view, context, backend.limits.gas_cap), has_overrides, is_slow)
         if not has_overrides:
             self._last = found
         return found

@@ -23,7 +23,7 @@ from evmesh.node.trie.compiled import FindValue, UpdateTrie
 from evmesh.node.types import compiled_logs, receipts
 
 ROOM_BYTES: Final = 64 * 1024
-"""Longer encodings are made in Python, except for lists of strings: they contain few and large items."""
+"""A longer list of strings is written straight into its result. Python makes other longer encodings."""
 _ONE_ARGUMENT: Final = 0x08
 _SEVERAL_ARGUMENTS: Final = 0x80
 """METH_O and METH_FASTCALL"""

@@ -274,13 +274,14 @@ OVERRIDDEN = "0x" + "b7" * 20
     ("overrides", "at_once"),
     [
         ([{OVERRIDDEN: {"stateDiff": {"0x" + "00" * 32: "0x" + "07" * 32}}}], True),
-        ([None, {"number": "0x99"}], True),
+        ([None, {"time": "0x99999999"}], True),
+        ([None, {"number": "0x99"}], False),
         ([{OVERRIDDEN: {"code": "0x" + CODES["a5"]}}], False),
         ([{OVERRIDDEN: {"code": "0x" + CODES["a1"].ljust(2 * BRIEF_CODE_BYTES_MAX, "0")}}], True),
         ([{"0x" + key * 20: {"code": "0x" + "00" * (BRIEF_CODE_BYTES_MAX // 2 + 1)} for key in ("e1", "e2")}], False),
         ([{f"0x{4:040x}": {"movePrecompileToAddress": "0x" + "e1" * 20}}], False),
     ],
-    ids=["slot", "block", "endless code", "most code", "too much code", "moved precompile"],
+    ids=["slot", "time", "number", "endless code", "most code", "too much code", "moved precompile"],
 )
 async def test_small_overrides_stay_on_the_loop(brief: Any, overrides: list[Any], at_once: bool) -> None:
     await brief.ask("eth_call", {"to": OVERRIDDEN})
