@@ -120,7 +120,7 @@ class AccountQueue:
         return replaced
 
     def append(self, entry: PooledTransaction, slots_max: int) -> bool:
-        """As ``put``, for the usual transaction: it is executable, comes last, and has one of ``slots_max`` places.
+        """As ``put``, if the transaction is executable and comes last, and the queue has fewer than ``slots_max``.
 
         Returns False for any other, and changes nothing then.
         """

@@ -282,7 +282,7 @@ class TxPool:
         return SenderAccount(nonce=account.nonce, balance=account.balance, delegated=delegated)
 
     def _append(self, entry: PooledTransaction, queue: AccountQueue) -> bool:
-        """Put ``entry`` at the end of its sender's queue, if no rule of ``_insert`` is concerned. Most are such."""
+        """Put ``entry`` at the end of its sender's queue. False, without a change, if it needs ``_insert``."""
         config = self._config
         return (
             len(self._by_hash) < config.slots_max
@@ -409,7 +409,7 @@ class TxPool:
         for address in list(self._queues) if touched is None else touched:
             if address in self._queues:
                 self._update_sender(address)
-        # all are dropped because their nonces are used, unless the block restored an earlier state (evm_revert)
+        # an included transaction is only still here if its block restored an earlier state (evm_revert)
         for tx_hash in self.known(included_hashes):
             self._drop(self._by_hash[tx_hash])
         if rules_changed or gas_limit_fell:
