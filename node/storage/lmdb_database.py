@@ -51,7 +51,7 @@ In a large database each entry brings some 100 KB of the map into memory.
 GROWTH_BYTES_MIN: Final = 4 << 20
 """The database releases pages again only if so many more bytes are mapped than after the last release.
 
-Large libraries such as LLVM keep a process above the limit for mapped files, and each release takes a millisecond.
+Large libraries such as LLVM keep a process above the limit for mapped files, so it would release pages at each look.
 """
 
 _NO_SPACE: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.ENOMEM)
@@ -68,6 +68,7 @@ class LmdbDatabase:
         self._synced = synced
         self._path = path
         self._data_file = (path / lmdb_pages.DATA_FILE).resolve()  # the operating system lists the map by this name
+        self._map = mapped_files.MappedFile(self._data_file)
         self._write_lock = Lock()
         self._map_lock = Lock()
         """Held during reads and while the map is replaced: LMDB must not remap the file during a read."""
@@ -248,7 +249,7 @@ class LmdbDatabase:
         """
         self._entries_used = 0
         has_grown = mapped_files.mapped_bytes() >= self._mapped_after_release + GROWTH_BYTES_MIN
-        if has_grown and mapped_files.let_go(self._data_file, resident_max):
+        if has_grown and self._map.let_go(resident_max):
             self._mapped_after_release = mapped_files.mapped_bytes()
 
     def _grow(self, batch_bytes: int) -> None:
@@ -257,6 +258,7 @@ class LmdbDatabase:
         if wanted > MAP_BYTES_MAX:
             raise DatabaseFull(errno.ENOSPC, f"the database would exceed {MAP_BYTES_MAX} bytes", str(self._path))
         with self._map_lock:
+            self._map.forget_address()
             try:
                 self._environment.set_mapsize(-(-wanted // lmdb_pages.GRANULE) * lmdb_pages.GRANULE)
             except (lmdb.Error, OSError) as error:
@@ -275,6 +277,7 @@ class LmdbDatabase:
             finally:
                 with self._map_lock:
                     self._closed = True
+                    self._map.forget_address()
                     if not self._synced:
                         self._environment.sync(True)
                     self._environment.close()

@@ -43,22 +43,38 @@ def _statm(pid: int) -> int:
     return os.open("/proc/self/statm", os.O_RDONLY)
 
 
-def let_go(data_file: Path, resident_max: int) -> int:
-    """Unmap the pages of ``data_file`` if this process holds more than ``resident_max`` bytes of mapped files.
+class MappedFile:
+    """A file that this process has mapped. Call ``forget_address`` before the map is moved or closed."""
 
-    Returns the length of the map in bytes, or 0 if it did nothing. The map must not be moved meanwhile.
-    """
-    libc = _libc()
-    if libc is None or mapped_bytes() <= resident_max:
-        return 0
-    name = os.fsencode(data_file)
-    freed = 0
+    def __init__(self, path: Path) -> None:
+        self._name = os.fsencode(path)
+        self._regions: list[range] = []
+        """Kept, because reading the list of all maps takes a millisecond."""
+
+    def let_go(self, resident_max: int) -> int:
+        """Unmap the file's pages if this process holds more than ``resident_max`` bytes of mapped files.
+
+        Returns the length of the map in bytes, or 0 if it did nothing. The map must not be moved meanwhile.
+        """
+        libc = _libc()
+        if libc is None or mapped_bytes() <= resident_max:
+            return 0
+        if len(self._regions) != 1:  # a second map has another owner, who can close it at any time
+            self._regions = _regions_of(self._name)
+        return sum(len(each) for each in self._regions if libc.madvise(each.start, len(each), _MADV_DONTNEED) == 0)
+
+    def forget_address(self) -> None:
+        """Look for the map again next time. Releasing pages at an old address would erase whatever is there now."""
+        self._regions = []
+
+
+def _regions_of(name: bytes) -> list[range]:
+    """The addresses of a file's maps that are shared and not writable. Their pages have no changes of this process."""
+    regions = []
     with open("/proc/self/maps", "rb") as file:
         for line in file:
             fields = line.rstrip(b"\n").split(None, 5)
-            # shared and not writable, so the pages have no changes of this process
             if len(fields) == 6 and fields[5] == name and fields[1] in (b"r--s", b"r-xs"):
-                start, end = (int(bound, 16) for bound in fields[0].split(b"-"))
-                if libc.madvise(start, end - start, _MADV_DONTNEED) == 0:
-                    freed += end - start
-    return freed
+                start, end = fields[0].split(b"-")
+                regions.append(range(int(start, 16), int(end, 16)))
+    return regions

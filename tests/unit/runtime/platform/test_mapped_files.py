@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import mmap
 import threading
 from pathlib import Path
 
 import pytest
 
 from evmesh.node.runtime.platform import mapped_files
+from evmesh.node.runtime.platform.mapped_files import MappedFile
 from evmesh.node.storage.database import Batch
 from evmesh.node.storage.lmdb_database import ENTRIES_BETWEEN_LOOKS, LmdbDatabase
 from tests.platforms import needs_linux
@@ -15,6 +17,10 @@ from tests.platforms import needs_linux
 pytestmark = needs_linux
 MB = 2**20
 VALUE = bytes(range(250)) * 16
+
+
+def let_go(file: Path, resident_max: int) -> int:
+    return MappedFile(file.resolve()).let_go(resident_max)
 
 
 def filled(path: Path, count: int = 4_000) -> LmdbDatabase:
@@ -71,7 +77,7 @@ READS = {
 @pytest.mark.parametrize("way", READS)
 def test_reads_alone_let_go_of_pages(way: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     database = filled(tmp_path)
-    mapped_files.let_go((tmp_path / "data.mdb").resolve(), 0)
+    let_go(tmp_path / "data.mdb", 0)
     without = mapped_files.mapped_bytes()
     monkeypatch.setattr(mapped_files, "RESIDENT_MAX", without)
     assert READS[way](database, [number.to_bytes(4, "big") for number in range(4_000)]) == [VALUE] * 4_000
@@ -89,7 +95,7 @@ def test_a_large_write_lets_go_of_pages_before_it_ends(
     first.entries.update(dict.fromkeys(keys, bytes(1_000)))
     second.entries.update(dict.fromkeys(keys[::8], new))  # all over the file
     database.write(first, durable=True)
-    mapped_files.let_go((tmp_path / "data.mdb").resolve(), 0)
+    let_go(tmp_path / "data.mdb", 0)
     measure, seen = mapped_files.mapped_bytes, []
     without = measure()
     monkeypatch.setattr(mapped_files, "RESIDENT_MAX", 2**40)  # a write releases its pages even below the limit
@@ -101,8 +107,8 @@ def test_a_large_write_lets_go_of_pages_before_it_ends(
 
 
 def test_large_libraries_do_not_cause_a_release_at_each_look(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    let_go, releases = mapped_files.let_go, []
-    monkeypatch.setattr(mapped_files, "let_go", lambda file, _: releases.append(let_go(file, 0)) or releases[-1])
+    release, releases = MappedFile.let_go, []
+    monkeypatch.setattr(MappedFile, "let_go", lambda file, _: releases.append(release(file, 0)) or releases[-1])
     batch = Batch()
     batch.entries.update({number.to_bytes(4, "big"): b"1" for number in range(100 * ENTRIES_BETWEEN_LOOKS)})
     with LmdbDatabase(tmp_path, synced=False) as database:
@@ -121,10 +127,10 @@ def test_readers_do_not_notice(tmp_path: Path) -> None:
 
     reader = threading.Thread(target=read)
     reader.start()
-    let_go = [mapped_files.let_go((tmp_path / "data.mdb").resolve(), 0) for _ in range(200)]
+    released = [let_go(tmp_path / "data.mdb", 0) for _ in range(200)]
     done.set()
     reader.join()
-    assert all(let_go)
+    assert all(released)
     assert not wrong
     database.close()
 
@@ -132,15 +138,15 @@ def test_readers_do_not_notice(tmp_path: Path) -> None:
 def test_other_maps_are_not_touched(tmp_path: Path) -> None:
     database = filled(tmp_path)
     held = mapped_files.mapped_bytes()
-    assert mapped_files.let_go(tmp_path / "other.mdb", 0) == 0
-    assert mapped_files.let_go((tmp_path / "data.mdb").resolve(), held) == 0
+    assert let_go(tmp_path / "other.mdb", 0) == 0
+    assert let_go(tmp_path / "data.mdb", held) == 0
     assert mapped_files.mapped_bytes() > held - 4 * MB
     database.close()
 
 
 def test_elsewhere_nothing_happens(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(mapped_files, "_libc", lambda: None)
-    assert mapped_files.let_go(tmp_path / "data.mdb", 0) == 0
+    assert let_go(tmp_path / "data.mdb", 0) == 0
 
 
 def test_small_writes_share_one_look(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -153,3 +159,33 @@ def test_small_writes_share_one_look(tmp_path: Path, monkeypatch: pytest.MonkeyP
             vote.put(number.to_bytes(4, "big"), b"1")
             database.write(vote, durable=True)
     assert len(looks) == 1
+
+
+def test_a_database_looks_for_its_map_once_for_each_size(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    find, found = mapped_files._regions_of, []
+    monkeypatch.setattr(mapped_files, "_regions_of", lambda name: found.append(find(name)) or found[-1])
+    monkeypatch.setattr(mapped_files, "RESIDENT_MAX", 0)
+    keys = [number.to_bytes(4, "big") for number in range(5_000)]
+    with LmdbDatabase(tmp_path, map_size=32 * MB, synced=False) as database:
+        sizes = []
+        for table in (b"a", b"b"):
+            batch = Batch()
+            batch.entries.update({table + key: VALUE for key in keys})
+            database.write(batch, durable=True)
+            assert database.get_many(list(batch.entries)) == [VALUE] * len(keys)
+            sizes.append(database._environment.info()["map_size"])
+    assert sizes[0] < sizes[1]
+    assert [len(region) for [region] in found] == sizes
+
+
+def test_a_second_map_of_the_file_is_not_remembered(tmp_path: Path) -> None:
+    path = (tmp_path / "file").resolve()
+    path.write_bytes(bytes(MB))
+    mapped = MappedFile(path)
+    with path.open("rb") as file, mmap.mmap(file.fileno(), MB, access=mmap.ACCESS_READ):
+        with mmap.mmap(file.fileno(), MB // 2, access=mmap.ACCESS_READ):
+            assert mapped.let_go(0) == MB + MB // 2
+        with mmap.mmap(-1, MB // 2, flags=mmap.MAP_PRIVATE) as memory:  # usually at the same address
+            memory[:4] = b"kept"
+            assert mapped.let_go(0) == MB
+            assert memory[:4] == b"kept"
