@@ -247,7 +247,7 @@ class Dispatcher:
             value = method.function(self._api, *arguments) if prepared is None else None
             if prepared is not None or type(value) is CoroutineType:
                 return self._answer_async(request_id, method, arguments, prepared, value, started_ms, fetches)
-            return self._answer(request_id, name, started_ms, self._encoded(value))
+            return self._answer(request_id, name, started_ms, self._success(request_id, value))
         except NotHere as missing:
             if not fetches:
                 raise
@@ -272,7 +272,9 @@ class Dispatcher:
                 if prepared is not None:
                     await prepared
                     value = method.function(self._api, *arguments)
-                result: bytes | RpcError = self._encoded(await value if type(value) is CoroutineType else value)
+                if type(value) is CoroutineType:
+                    value = await value
+                result: bytes | RpcError = self._success(request_id, value)
             except NotHere as missing:
                 if not fetches:
                     raise
@@ -300,14 +302,12 @@ class Dispatcher:
             await prepared
 
     def _answer(self, request_id: bytes | None, name: str, started_ms: int, result: bytes | RpcError) -> bytes:
-        """The response to a request; empty for a notification."""
+        """Count a request and return its response, which is empty for a notification. ``result``: see ``_success``."""
         succeeded = isinstance(result, bytes)
         self._observe(name, self._clock.monotonic_ms() - started_ms, succeeded)
         if request_id is None:
             return b""
-        if isinstance(result, RpcError):
-            return _error(request_id, result)
-        return b'{"jsonrpc":"2.0","id":%b,"result":%b}' % (request_id, result)
+        return _error(request_id, result) if isinstance(result, RpcError) else result
 
     def _to_rpc_error(self, method: Method, error: BaseException) -> RpcError:
         """The error for the client. An unexpected exception is logged, and the client gets "internal error"."""
@@ -322,9 +322,10 @@ class Dispatcher:
         self._log.error("rpc method failed", method=method.name, error=f"{type(error).__name__}: {error}")
         return RpcError(INTERNAL_ERROR, "internal error")
 
-    def _encoded(self, value: Any) -> bytes:
-        """The result as JSON. Raises RpcError if it is too large."""
-        encoded = orjson.dumps(value, default=_reject_value)
+    def _success(self, request_id: bytes | None, value: Any) -> bytes:
+        """The whole response with this result, so that a long one is not copied. Raises RpcError if it is too large."""
+        response = {"jsonrpc": "2.0", "id": orjson.Fragment(request_id or b"null"), "result": value}
+        encoded = orjson.dumps(response, _reject_value)
         if len(encoded) > self._limits.response_bytes_max:
             raise RpcError(RESPONSE_TOO_LARGE, "response too large")
         return encoded

@@ -25,7 +25,10 @@ HEADS_KEPT: Final = 256
 """Size of the header cache. Clients repeat a few different headers."""
 READ_AHEAD_MAX: Final = 64 * 1024
 """Bytes that are read while a request is being answered. Beyond that the client has to wait."""
+JOINED_BYTES_MAX: Final = 256 * 1024
+"""Copying a longer response behind its headers takes more time than a second write."""
 
+_RESPONSE: Final = b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nDate: %b\r\nContent-Length: %d\r\n%b\r\n"
 _START: Final = b"POST / HTTP/1.1\r\n"
 _END: Final = b"\r\n\r\n"
 _NAME: Final = frozenset(b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_")
@@ -371,10 +374,12 @@ class HttpConnection(asyncio.Protocol):
         transport = self._transport
         if transport is None:
             return
-        transport.write(
-            b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nDate: %b\r\nContent-Length: %d\r\n%b\r\n%b"
-            % (self._port.date(), len(body), b"Connection: close\r\n" if self._closing else b"", body)
-        )
+        head = _RESPONSE % (self._port.date(), len(body), b"Connection: close\r\n" if self._closing else b"")
+        if len(body) <= JOINED_BYTES_MAX:
+            transport.write(head + body)
+        else:
+            transport.write(head)
+            transport.write(body)
         if self._closing:
             transport.close()
 

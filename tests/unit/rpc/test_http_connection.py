@@ -17,7 +17,7 @@ import pytest
 from evmesh.node.rpc import server
 from evmesh.node.rpc.backend import RpcLimits
 from evmesh.node.rpc.host_check import AccessPolicy
-from evmesh.node.rpc.http_connection import HEADS_KEPT, HeaderCache
+from evmesh.node.rpc.http_connection import HEADS_KEPT, JOINED_BYTES_MAX, HeaderCache
 from evmesh.node.rpc.server import ServerConfig
 from evmesh.node.rpc.service import RpcService
 from evmesh.node.telemetry.metrics import Metrics
@@ -92,6 +92,17 @@ async def test_a_plain_request_and_the_next(port: Any) -> None:
         assert headers[b"date"].endswith(b" GMT")
     assert ours(port) == 1
     assert port._port._requests == 0
+
+
+async def test_a_long_response_comes_whole_and_before_the_next(port: Any) -> None:
+    wire = await Wire.to(port)
+    size = 4 * JOINED_BYTES_MAX
+    code = {"0x" + "ab" * 20: {"code": f"0x62{size:06x}5ff3"}}  # returns so many zeros
+    long = {"jsonrpc": "2.0", "id": 1, "method": "eth_call", "params": [{"to": next(iter(code))}, "latest", code]}
+    wire.writer.write(post(orjson.dumps(long)) + post() + post(orjson.dumps(long), b"Connection: close"))
+    results = [orjson.loads((await wire.answer())[2])["result"] for _ in range(3)]
+    assert results == ["0x" + "00" * size, ANSWER["result"], "0x" + "00" * size]
+    assert await wire.ended()
 
 
 @pytest.mark.parametrize("body", [CALL, b"", post()], ids=["a call", "no body", "a request as the body"])
