@@ -8,6 +8,7 @@ random number of the batches after it: batches are atomic and ordered, as in LMD
 from __future__ import annotations
 
 import random
+import sys
 from collections.abc import Callable, Iterator, Sequence
 
 from evmesh.node.storage.database import Batch, DatabaseFull, MemoryDatabase
@@ -150,9 +151,9 @@ class SimulatedDatabase:
         """``value[start:stop]``, or None."""
         return self._reach().stored.get_part(key, start, stop)
 
-    def get_many(self, keys: Sequence[bytes]) -> list[bytes | None]:
-        """The values in the order of ``keys``."""
-        return self._reach().stored.get_many(keys)
+    def get_many(self, keys: Sequence[bytes], enough_bytes: int = sys.maxsize) -> list[bytes | None]:
+        """The values in the order of ``keys``. The list ends once it has ``enough_bytes``."""
+        return self._reach().stored.get_many(keys, enough_bytes)
 
     def iterate(self, prefix: bytes, start: bytes = b"", reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
         """Pairs whose key has ``prefix``, from ``prefix + start`` on; a snapshot."""

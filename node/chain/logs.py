@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import accumulate
 from typing import Final, TypeAlias
 
@@ -20,6 +20,9 @@ from evmesh.node.types.transactions import encoding_in
 
 ALTERNATIVES_MAX: Final = 8
 """Searching an encoded receipt for more addresses or topics takes longer than decoding it."""
+BLOCKS_READ_TOGETHER: Final = 64
+BYTES_READ_TOGETHER: Final = 256 * 1024
+"""Other threads cannot read the database meanwhile. A read ends with the block that reaches this size."""
 
 StoredBlock: TypeAlias = tuple[Header | BlockSummary, bytes, bytes]
 """A block with its receipts and its body, as the database has them."""
@@ -71,8 +74,26 @@ class FoundLog:
 
 def stored_block(database: Database, block: Header | BlockSummary) -> StoredBlock:
     """Read a block. One that was deleted meanwhile has no receipts."""
-    receipts, body = database.get_many((schema.receipts(block.hash), schema.body(block.hash)))
-    return (block, rlp.EMPTY_LIST, b"") if receipts is None or body is None else (block, receipts, body)
+    return _first_blocks(database, [block])[0]
+
+
+def stored_blocks(database: Database, blocks: Sequence[Header | BlockSummary]) -> Iterator[StoredBlock]:
+    """Read blocks, several at a time. For small ones, starting to read takes longer than the reading."""
+    done = 0
+    while done < len(blocks):
+        batch = _first_blocks(database, blocks[done : done + BLOCKS_READ_TOGETHER])
+        done += len(batch)
+        yield from batch
+
+
+def _first_blocks(database: Database, blocks: Sequence[Header | BlockSummary]) -> list[StoredBlock]:
+    """Read the first of these blocks, and further ones up to BYTES_READ_TOGETHER of receipts or bodies."""
+    all_receipts = database.get_many([schema.RECEIPTS + block.hash for block in blocks], BYTES_READ_TOGETHER)
+    bodies = database.get_many([schema.BODY + block.hash for block in blocks[: len(all_receipts)]], BYTES_READ_TOGETHER)
+    return [
+        (block, rlp.EMPTY_LIST, b"") if receipts is None or body is None else (block, receipts, body)
+        for block, receipts, body in zip(blocks, all_receipts, bodies, strict=False)
+    ]
 
 
 def logs_in(stored: StoredBlock, wanted: LogFilter, database: Database) -> list[FoundLog]:

@@ -21,6 +21,7 @@ from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.rpc.methods import Json
 from evmesh.node.types.access_lists import BlockAccessList, Changes
 from evmesh.node.types.blocks import HEADER_FIELDS, Block, Header, Withdrawal
+from evmesh.node.types.compiled_logs import pack_template
 from evmesh.node.types.receipts import Log
 from evmesh.node.types.transactions import (
     BLOB,
@@ -224,7 +225,7 @@ _LOG_FIELDS: Final = (
     b'{"address":%,"topics":[%],"data":%,"blockNumber":%,"transactionHash":%,"transactionIndex":%,"blockHash":%,'
     b'"blockTimestamp":%,"logIndex":%,"removed":'
 )
-LOG_TEMPLATES: Final = {False: _LOG_FIELDS + b"false}", True: _LOG_FIELDS + b"true}"}
+LOG_TEMPLATES: Final = {False: pack_template(_LOG_FIELDS + b"false}"), True: pack_template(_LOG_FIELDS + b"true}")}
 """The JSON of ``log`` for each value of ``removed``. The compiled search relies on the order of the fields."""
 
 

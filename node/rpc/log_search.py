@@ -10,7 +10,7 @@ import orjson
 
 from evmesh.node.chain.blooms import BlockSummary
 from evmesh.node.chain.chain import Chain
-from evmesh.node.chain.logs import LogFilter, stored_block
+from evmesh.node.chain.logs import LogFilter, stored_blocks
 from evmesh.node.rpc.backend import RpcLimits
 from evmesh.node.rpc.block_lookup import BlockLookup, are_small
 from evmesh.node.rpc.errors import LIMIT_EXCEEDED, RpcError, invalid_params, refused
@@ -104,16 +104,16 @@ class LogSearch:
             texts: dict[int, orjson.Fragment] = {}
             # In the order of the database's keys, so that reads share pages. Otherwise mapping a page, and releasing it
             # again, takes longer than all else.
-            for block in sorted(blocks, key=attrgetter("hash")):
+            for stored in stored_blocks(database, sorted(blocks, key=attrgetter("hash"))):
                 deadline.check()
-                count, size, text = reader.read(stored_block(database, block), logs_left, bytes_left)
+                count, size, text = reader.read(stored, logs_left, bytes_left)
                 logs_left, bytes_left = logs_left - count, bytes_left - size
                 if logs_left < 0:
                     raise RpcError(LIMIT_EXCEEDED, f"query returned more than {limits.logs_max} results")
                 if bytes_left < 0:
                     raise RpcError(LIMIT_EXCEEDED, f"query returned more than {limits.log_bytes_max} bytes of log data")
                 if count:
-                    texts[block.number] = orjson.Fragment(text)
+                    texts[stored[0].number] = orjson.Fragment(text)
             answer += map(texts.__getitem__, sorted(texts))
         return answer
 

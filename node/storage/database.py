@@ -7,6 +7,7 @@ a durable batch never overtakes an earlier one that is not durable.
 
 from __future__ import annotations
 
+import sys
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence
 from typing import Final, Protocol
@@ -75,8 +76,8 @@ class Database(Protocol):
         """``value[start:stop]``, or None. The rest of the value is not copied."""
         ...
 
-    def get_many(self, keys: Sequence[bytes]) -> list[bytes | None]:
-        """The values in the order of ``keys``, all from the same moment."""
+    def get_many(self, keys: Sequence[bytes], enough_bytes: int = sys.maxsize) -> list[bytes | None]:
+        """The values in the order of ``keys``, all from the same moment. The list ends once it has ``enough_bytes``."""
         ...
 
     def iterate(self, prefix: bytes, start: bytes = b"", reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
@@ -123,9 +124,15 @@ class MemoryDatabase:
         value = self._values.get(key)
         return None if value is None else value[start:stop]
 
-    def get_many(self, keys: Sequence[bytes]) -> list[bytes | None]:
-        """The values in the order of ``keys``."""
-        return [self._values.get(key) for key in keys]
+    def get_many(self, keys: Sequence[bytes], enough_bytes: int = sys.maxsize) -> list[bytes | None]:
+        """The values in the order of ``keys``. The list ends once it has ``enough_bytes``."""
+        values = []
+        for value in map(self._values.get, keys):
+            values.append(value)
+            enough_bytes -= len(value or b"")
+            if enough_bytes <= 0:
+                break
+        return values
 
     def iterate(self, prefix: bytes, start: bytes = b"", reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
         """Yield pairs whose key has ``prefix``, from ``prefix + start``, as they are at the time of the call."""

@@ -15,6 +15,7 @@ from __future__ import annotations
 import errno
 import fcntl
 import os
+import sys
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from threading import Lock
@@ -115,16 +116,23 @@ class LmdbDatabase:
             except lmdb.Error as error:
                 raise _database_error(error, self._path) from error
 
-    def get_many(self, keys: Sequence[bytes]) -> list[bytes | None]:
-        """The values in the order of ``keys``, all from the same moment."""
+    def get_many(self, keys: Sequence[bytes], enough_bytes: int = sys.maxsize) -> list[bytes | None]:
+        """The values in the order of ``keys``, all from the same moment. The list ends once it has ``enough_bytes``."""
+        values: list[bytes | None] = []
         with self._map_lock:
             self._check_open()
             pending = self._pending
             try:
                 with self._environment.begin() as transaction:
-                    return [pending[key] if key in pending else self._read(transaction, key) for key in keys]
+                    for key in keys:
+                        value = pending[key] if key in pending else self._read(transaction, key)
+                        values.append(value)
+                        enough_bytes -= len(value or b"")
+                        if enough_bytes <= 0:
+                            break
             except lmdb.Error as error:
                 raise _database_error(error, self._path) from error
+        return values
 
     def _read(self, transaction: Any, key: bytes) -> bytes | None:
         value: bytes | None = transaction.get(key) if 0 < len(key) <= KEY_BYTES_MAX else None

@@ -10,7 +10,7 @@ LogsAsText: TypeAlias = tuple[int, int, bytes]
 SearchLogs: TypeAlias = Callable[[bytes, bytes, bytes, bytes, int, bytes, int, int, int], LogsAsText | None]
 """Returns None if the block is damaged. The arguments:
 
-- the JSON of a log with % for each value, and the result of ``pack_filter``
+- the results of ``pack_template`` and ``pack_filter``
 - the block's receipts and body as the database has them, and its number, hash and timestamp
 - limits for the number of logs and for the bytes of their data; above a limit the text is empty
 """
@@ -22,6 +22,11 @@ functions: Final[list[SearchLogs]] = []
 def use(search: SearchLogs) -> None:
     """Use this function."""
     functions[:] = [search]
+
+
+def pack_template(text: bytes) -> bytes:
+    """For the JSON of a log with % for each value: the parts between these, each after a byte with its length."""
+    return b"".join([bytes([len(part)]) + part for part in text.split(b"%")])
 
 
 def pack_filter(addresses: Sequence[bytes], topics: Sequence[Sequence[bytes]]) -> bytes:

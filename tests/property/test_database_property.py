@@ -55,9 +55,10 @@ class Twins(RuleBasedStateMachine):
         for part in (self.lmdb.get_part(key, start, stop), self.memory.get_part(key, start, stop)):
             assert (type(part), part) == (type(expected), expected)
 
-    @rule(some=st.lists(keys, max_size=4))
-    def get_many(self, some: list[bytes]) -> None:
+    @rule(some=st.lists(keys, max_size=4), enough=st.integers(0, 8))
+    def get_many(self, some: list[bytes], enough: int) -> None:
         assert self.lmdb.get_many(some) == self.memory.get_many(some)
+        assert self.lmdb.get_many(some, enough) == self.memory.get_many(some, enough)
 
     @rule(prefix=parts, start=parts, reverse=st.booleans())
     def iterate(self, prefix: bytes, start: bytes, reverse: bool) -> None:

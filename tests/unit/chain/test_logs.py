@@ -7,13 +7,14 @@ from dataclasses import replace
 
 import pytest
 
-from evmesh.node.chain import blooms, excerpts
+from evmesh.node.chain import blooms, excerpts, logs
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.genesis import genesis_from_json
 from evmesh.node.chain.logs import LogFilter, logs_in, stored_block
+from evmesh.node.primitives import rlp
 from evmesh.node.primitives.scalars import Address
 from evmesh.node.storage import schema
-from evmesh.node.storage.database import Batch
+from evmesh.node.storage.database import Batch, MemoryDatabase
 from evmesh.node.types.blocks import bloom_of
 from evmesh.node.types.transactions import Transaction
 from tests.builders import address, advance, build, genesis_json, key, make_chain, transfer
@@ -201,3 +202,22 @@ async def test_a_block_that_is_deleted_during_a_search_has_no_logs(chain, entry)
     batch.delete(entry(gone.hash))
     chain.store.database.write(batch, durable=False)
     assert _found(chain, 0, 2, _topic(1)) == [(2, 0, 0)]
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_blocks_that_are_read_together_keep_their_own_receipts_and_bodies(seed, monkeypatch):
+    chance, database, batch, expected = random.Random(seed), MemoryDatabase(), Batch(), []
+    for number in range(500):
+        block = blooms.BlockSummary(number, chance.randbytes(32), 0)
+        sizes = chance.choices((10, 200_000), (20, 1 if number < 250 else 0), k=2)
+        values = list(map(chance.randbytes, sizes))
+        keys = chance.sample([schema.receipts(block.hash), schema.body(block.hash)], chance.choice((1, 2, 2, 2)))
+        batch.entries.update(zip(sorted(keys, reverse=True), values, strict=False))
+        expected.append((block, *values) if len(keys) == 2 else (block, rlp.EMPTY_LIST, b""))
+    database.write(batch, durable=True)
+    reads, get_many = [], database.get_many
+    monkeypatch.setattr(database, "get_many", lambda *given: reads.append(get_many(*given)) or reads[-1])
+    assert list(logs.stored_blocks(database, [block for block, _, _ in expected])) == expected
+    assert len(reads) < 60
+    assert max(map(len, reads)) == logs.BLOCKS_READ_TOGETHER
+    assert max(sum(map(len, filter(None, values[:-1]))) for values in reads) < logs.BYTES_READ_TOGETHER

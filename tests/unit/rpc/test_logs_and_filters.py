@@ -323,7 +323,7 @@ async def test_blocks_are_read_by_hash_and_their_logs_come_by_number(
     monkeypatch.setattr(log_search, "SORTED_BLOCKS", sorted_blocks)
     for value in range(0, 40, 2):
         await emit(devnet, rpc, value, value + 1)
-    read, stored_block = [], log_search.stored_block
-    monkeypatch.setattr(log_search, "stored_block", lambda *given: read.append(given[1].hash) or stored_block(*given))
+    read, search = [], log_search.LogReader.read
+    monkeypatch.setattr(log_search.LogReader, "read", lambda *given: read.append(given[1][0].hash) or search(*given))
     assert values(await devnet.ask("eth_getLogs", {"fromBlock": "earliest"})) == list(range(40))
     assert (read == sorted(read)) is (sorted_blocks >= 20)

@@ -26,6 +26,14 @@ def filled(database: Database, pairs: dict[bytes, bytes], durable: bool = True) 
 
 
 @pytest.mark.parametrize("durable", [True, False])
+def test_get_many_ends_once_it_has_enough(database: Database, durable: bool) -> None:
+    filled(database, {b"a": b"12", b"c": b"345", b"d": b"6"}, durable)
+    keys, values = [b"a", b"b", b"c", b"d"], [b"12", None, b"345", b"6"]
+    for enough_bytes, count in ((0, 1), (2, 1), (3, 3), (5, 3), (6, 4), (7, 4)):
+        assert database.get_many(keys, enough_bytes) == values[:count]
+
+
+@pytest.mark.parametrize("durable", [True, False])
 def test_put_get_delete(database: Database, durable: bool) -> None:
     filled(database, {b"a": b"1", b"b": b""}, durable)
     assert database.get(b"a") == b"1"

@@ -15,11 +15,13 @@ from evmesh.node.evm.native.compiler.intrinsics import (
     inline,
     is_null,
     load8,
+    load32,
     load64,
     load256,
     load_pointer,
     scratch,
     store8,
+    store64,
     zero_bytes,
 )
 from evmesh.node.evm.native.compiler.types import Struct, ptr, size_of, u8, u64, u256
@@ -27,12 +29,12 @@ from evmesh.node.evm.native.runtime.keccak import keccak256
 from evmesh.node.evm.native.runtime.objects import BYTES, COUNT, TYPE, Python, fill, is_bytes, none
 from evmesh.node.evm.native.runtime.rlp_objects import Item, find_item
 
-GAP: Final = ord("%")
 QUOTE: Final = ord('"')
 COMMA: Final = ord(",")
 ZERO: Final = ord("0")
 LETTER_A: Final = ord("a")
 LETTER_X: Final = ord("x")
+EACH_BYTE: Final = 0x0101_0101_0101_0101
 
 
 class Search(Struct):
@@ -257,16 +259,12 @@ def put(search: Search, character: u8) -> None:
 
 @apart
 def copy_to_gap(search: Search, rest: ptr) -> ptr:
-    """Write the template up to its next gap, or the zero that follows all bytes objects. Returns the rest."""
-    size: u64 = 0
-    while load8(rest, size) != GAP and load8(rest, size) != 0:
-        size = size + 1
+    """Write the next part of the template. Returns the rest."""
+    size: u64 = u64(load8(rest))
     if not is_null(search.text):
-        copy_bytes(search.text + search.length, rest, size)
+        copy_bytes(search.text + search.length, rest + 1, size)
     search.length = search.length + size
-    if load8(rest, size) == GAP:
-        size = size + 1
-    return rest + size
+    return rest + 1 + size
 
 
 def digit(value: u8) -> u8:
@@ -274,6 +272,15 @@ def digit(value: u8) -> u8:
     if value < 10:
         return ZERO + value
     return LETTER_A - 10 + value
+
+
+def eight_digits(value: u64) -> u64:
+    """The hexadecimal digits of four bytes. Both numbers are little-endian."""
+    value = (value | value << 16) & 0x0000_FFFF_0000_FFFF
+    value = (value | value << 8) & 0x00FF_00FF_00FF_00FF
+    value = (value >> 4 | value << 8) & 15 * EACH_BYTE  # now each byte is a number below 16
+    is_letter: u64 = (value + 6 * EACH_BYTE) >> 4 & EACH_BYTE
+    return value + ZERO * EACH_BYTE + is_letter * (LETTER_A - 10 - ZERO)
 
 
 def begin_hexadecimal(search: Search) -> None:
@@ -290,6 +297,9 @@ def write_data(search: Search, data: ptr, size: u64) -> None:
     if not is_null(search.text):
         target: ptr = search.text + search.length
         index: u64 = 0
+        while index + 4 <= size:
+            store64(target, 2 * index, eight_digits(u64(load32(data, index))))
+            index = index + 4
         while index < size:
             byte: u8 = load8(data, index)
             store8(target, 2 * index, digit(byte >> 4))
