@@ -130,16 +130,12 @@ class BriefCalls:
         self._long: dict[tuple[Address | None, bytes], None] = {}
         self._tables = CallTables()
 
-    def _tables_for(self, block: CallBlock) -> CallTables:
-        """Tables with overrides serve one call. They must not replace those that the other calls share."""
-        return CallTables() if block.has_overrides else self._tables
-
     def call(self, request: CallRequest, block: CallBlock) -> Outcome:
         """Execute a call. Raises GasFloorReached if it is too long, or InvalidTransaction."""
         setup, vm = block.setup, block.setup.context.vm
         if request.to in setup.context.spec.precompiles:
             raise GasFloorReached
-        outcome = self._tables_for(block).call(request, block, self.gas_max)
+        outcome = self._tables.call(request, block, self.gas_max)
         if outcome is not None:
             return outcome
         limited = ShortMessages(vm, self.gas_max) if isinstance(vm, MessageMachine) else BriefMachine(vm, self.gas_max)
@@ -156,7 +152,7 @@ class BriefCalls:
         if request.to is None:
             execute = on_the_state(request, setup.on_machine(ShortMessages(vm, self.gas_max)))
             return estimate_gas(request, setup, execute=checked(execute, count))
-        gas = self._tables_for(block).estimate(request, block, self.gas_max, count)
+        gas = self._tables.estimate(request, block, self.gas_max, count)
         if gas is None:
             raise GasFloorReached
         return gas

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
-from typing import Final
 
 from evmesh.node.chain.chain import Chain
 from evmesh.node.evm.spec import Spec
@@ -21,9 +20,6 @@ from evmesh.node.rpc.parameters import BlockId
 from evmesh.node.state.overrides import overridden
 from evmesh.node.types.blocks import Header
 
-BRIEF_CODE_BYTES_MAX: Final = 64 * 1024
-"""A short call can load more code from the chain than this."""
-
 
 @frozen
 class CallBlock:
@@ -32,11 +28,7 @@ class CallBlock:
     header: Header
     setup: CallSetup
     has_overrides: bool
-    is_slow: bool = False
-    """Whether the overrides cause work that no gas pays for: much code, other precompiles, or another block number.
-
-    With another number, BLOCKHASH can follow a whole side branch.
-    """
+    """Such calls never run on the event loop, because overrides can cause work that no gas pays for."""
 
 
 class CallBlocks:
@@ -58,17 +50,14 @@ class CallBlocks:
         if last is not None and last.setup.view is view and (last.header is header or last.header == header):
             return last
         backend, chain = self._backend, self._backend.chain
-        spec = unmoved = _rules(chain, header, changes)
-        code_bytes = 0
+        spec = _rules(chain, header, changes)
         if state is not None:
             spec = _with_moves(spec, state)
             view = overridden(view, state.accounts)
-            code_bytes = sum([len(account.code or b"") for account in state.accounts.values()])
         context = execution_context(header, spec, backend.vm, chain.chain_id, _known_hashes(chain, header))
         if changes is not None:
             context = replace(context, block=changes.applied_to(context.block))
-        is_slow = spec is not unmoved or code_bytes > BRIEF_CODE_BYTES_MAX or context.block.number != header.number
-        found = CallBlock(header, CallSetup(view, context, backend.limits.gas_cap), has_overrides, is_slow)
+        found = CallBlock(header, CallSetup(view, context, backend.limits.gas_cap), has_overrides)
         if not has_overrides:
             self._last = found
         return found
@@ -86,7 +75,7 @@ def _rules(chain: Chain, header: Header, changes: BlockOverrides | None) -> Spec
 
 
 def _with_moves(spec: Spec, state: StateOverrides) -> Spec:
-    """The rules with moved precompiles; ``spec`` itself if none is concerned. Raises RpcError."""
+    """The rules with moved precompiles. Raises RpcError."""
     try:
         return with_moved_precompiles(spec, state.moves)
     except OverrideError as error:

@@ -113,7 +113,7 @@ def eth_call(
 ) -> str | Coroutine[Any, Any, str]:
     """Execute a call and return its output. A revert is error 3, with the output in ``data``."""
     found = api.call_blocks.get(block, state, changes)
-    if not found.is_slow and api.brief.may_begin(request):
+    if not found.has_overrides and api.brief.may_begin(request):
         try:
             return to_data(successful_output(_run(request, found.setup, api.brief.call, found)))
         except GasFloorReached:
@@ -170,7 +170,7 @@ def _estimate(request: CallRequest, block: CallBlock, tables: CallTables, deadli
 def brief_estimate(api: Api, request: CallRequest, block: CallBlock) -> int | None:
     """As ``long_estimate``, on the event loop. None if that would take too long."""
     brief = api.brief
-    if block.is_slow or not (brief.may_estimate and brief.may_begin(request, may_create=True)):
+    if block.has_overrides or not (brief.may_estimate and brief.may_begin(request, may_create=True)):
         return None
     try:
         return _run(request, block.setup, brief.estimate, block)

@@ -13,7 +13,6 @@ from evmesh.node.evm.interpreter import Interpreter
 from evmesh.node.primitives.scalars import Address
 from evmesh.node.rpc import brief_calls
 from evmesh.node.rpc.brief_calls import CREDIT_MS_MAX, LONG_KEPT, BriefCalls, BriefMachine
-from evmesh.node.rpc.call_blocks import BRIEF_CODE_BYTES_MAX
 from evmesh.node.rpc.call_parameters import call_request
 from evmesh.node.rpc.eth_calls import eth_call
 from evmesh.node.state.pinned import NotHere
@@ -270,30 +269,11 @@ async def test_a_failed_read_of_the_state_does_not_change_later_calls(brief, mon
 OVERRIDDEN = "0x" + "b7" * 20
 
 
-@pytest.mark.parametrize(
-    ("overrides", "at_once"),
-    [
-        ([{OVERRIDDEN: {"stateDiff": {"0x" + "00" * 32: "0x" + "07" * 32}}}], True),
-        ([None, {"time": "0x99999999"}], True),
-        ([None, {"number": "0x99"}], False),
-        ([{OVERRIDDEN: {"code": "0x" + CODES["a5"]}}], False),
-        ([{OVERRIDDEN: {"code": "0x" + CODES["a1"].ljust(2 * BRIEF_CODE_BYTES_MAX, "0")}}], True),
-        ([{"0x" + key * 20: {"code": "0x" + "00" * (BRIEF_CODE_BYTES_MAX // 2 + 1)} for key in ("e1", "e2")}], False),
-        ([{f"0x{4:040x}": {"movePrecompileToAddress": "0x" + "e1" * 20}}], False),
-    ],
-    ids=["slot", "time", "number", "endless code", "most code", "too much code", "moved precompile"],
-)
-async def test_small_overrides_stay_on_the_loop(brief: Any, overrides: list[Any], at_once: bool) -> None:
-    await brief.ask("eth_call", {"to": OVERRIDDEN})
-    shared = brief.api.brief._tables._opened
-    call = {"to": OVERRIDDEN, "gas": hex(1_000_000)}
-    request = {"jsonrpc": "2.0", "id": 1, "method": "eth_call", "params": [call, "latest", *overrides]}
-    told, here, lane = await answers(brief, orjson.dumps(request))
-    assert (told, here) == (at_once, lane)
-    assert brief.api.brief._tables._opened is shared
-    assert int(await brief.ask("eth_call", call), 16) == 0
+@pytest.mark.parametrize("method", ["eth_call", "eth_estimateGas"])
+@pytest.mark.parametrize("overrides", [[{OVERRIDDEN: {"balance": "0x1"}}], [None, {"number": "0x99"}]])
+async def test_overrides_go_to_the_lane(brief: Any, method: str, overrides: list[Any]) -> None:
     brief.api.brief.may_estimate = True
-    estimate = brief.dispatcher.begin(orjson.dumps(request | {"method": "eth_estimateGas"}))
-    assert iscoroutine(estimate) is (not at_once or isinstance(brief.backend.vm, Interpreter))
-    if iscoroutine(estimate):
-        await estimate
+    request = {"jsonrpc": "2.0", "id": 1, "method": method, "params": [{"to": OVERRIDDEN}, "latest", *overrides]}
+    answer = brief.dispatcher.begin(orjson.dumps(request))
+    assert iscoroutine(answer)
+    assert "result" in orjson.loads(await answer)
