@@ -12,7 +12,7 @@ from evmesh.node.chain.blooms import BlockSummary
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.logs import LogFilter, stored_blocks
 from evmesh.node.rpc.backend import RpcLimits
-from evmesh.node.rpc.block_lookup import BlockLookup, are_small
+from evmesh.node.rpc.block_lookup import BlockLookup
 from evmesh.node.rpc.errors import LIMIT_EXCEEDED, RpcError, invalid_params, refused
 from evmesh.node.rpc.log_criteria import LogCriteria
 from evmesh.node.rpc.log_reader import LogReader, Logs
@@ -23,9 +23,7 @@ from evmesh.node.types.blocks import Header
 from evmesh.node.types.receipts import EMPTY_BLOOM
 
 INLINE_POLL_BLOCKS_MAX: Final = 16
-"""The most blocks that a poll searches on the event loop, however small they are."""
-INLINE_ALTERNATIVES_MAX: Final = 32
-"""A search for more addresses and topics runs in the worker thread."""
+"""The most blocks that a poll looks at on the event loop, however small they are."""
 SORTED_BLOCKS: Final = 16_384
 """A search reads so many blocks in any order. Their summaries take 3 MB."""
 
@@ -82,14 +80,10 @@ class LogSearch:
         return self._blocks.number(Tag.LATEST if end is None or end is Tag.PENDING else end)
 
     def _in_few(self, headers: Iterable[Header], wanted: LogFilter) -> Answer:
-        """Search a few blocks. For small ones the event loop is quicker than the worker thread."""
+        """Search a few blocks. If their headers show that they have no logs, this needs no worker."""
         with_logs = [header for header in headers if header.logs_bloom != EMPTY_BLOOM]
-        if not with_logs:
-            return []
-        blocks = filter(wanted.may_be_in, with_logs)
-        if are_small(*with_logs) and sum(map(len, wanted.groups())) <= INLINE_ALTERNATIVES_MAX:
-            return self._search([blocks], wanted, self._lane.deadline())
-        return self._in_lane([blocks], wanted)
+        blocks = filter(wanted.may_be_in, with_logs)  # lazy, so that the worker tests the bloom filters
+        return self._in_lane([blocks], wanted) if with_logs else []
 
     async def _in_lane(self, sections: Sections, wanted: LogFilter) -> Logs:
         return await self._lane.run(self._search, sections, wanted, self._lane.deadline())

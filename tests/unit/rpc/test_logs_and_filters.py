@@ -110,24 +110,23 @@ async def test_bounds_of_one_answer(limits: dict[str, int], first: str, told: st
     limited.backend.runtime.workers.close()
 
 
-async def test_only_small_searches_run_on_the_event_loop(logged: Any, rpc: Any, monkeypatch: Any) -> None:
+async def test_no_search_reads_logs_on_the_event_loop(logged: Any, rpc: Any, monkeypatch: Any) -> None:
     await logged.send(logged.signed(to=rpc.LOOPER, gas_limit=3_000_000))
     await emit(logged, rpc, 4)
     large = logged.chain.head.hash
     await emit(logged, rpc, 5)
-    for _ in range(16):
+    for _ in range(17):
         await logged.mine()
     logged.chain.store.forget(large)
     run, calls = logged.api.lane.run, []
     monkeypatch.setattr(logged.api.lane, "run", lambda *given: calls.append(1) or run(*given))
     for criteria, expected, in_worker in [
         ({}, [], False),
-        ({"fromBlock": "0x1", "toBlock": "0x3"}, [1, 2, 3], False),
-        ({"fromBlock": "0x1", "toBlock": "0x3", "topics": [None, list(map(word, range(2, 40)))]}, [2, 3], True),
+        ({"fromBlock": "0x1", "toBlock": "0x3"}, [1, 2, 3], True),
         ({"fromBlock": "0x3", "toBlock": "0x4"}, [3, 4], True),
         ({"blockHash": "0x" + large.hex()}, [4], True),
-        ({"fromBlock": "0x5", "toBlock": hex(20)}, [5], False),
-        ({"fromBlock": "0x5", "toBlock": hex(21)}, [5], True),
+        ({"fromBlock": "0x6", "toBlock": hex(21)}, [], False),
+        ({"fromBlock": "0x6", "toBlock": hex(22)}, [], True),
     ]:
         calls.clear()
         assert values(await logged.ask("eth_getLogs", criteria)) == expected
