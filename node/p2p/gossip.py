@@ -51,8 +51,6 @@ IGNORED_MAX: Final = 4096
 FETCHES: Final = FetchBounds(keys_max=4096, keys_per_peer_max=1024, asked_per_peer_max=256, answer_ms=1000)
 TICK_MS: Final = 200
 """The time between late announcements, and between checks for overdue fetches."""
-QUIET_MS: Final = 1_000
-"""While there is nothing to announce or fetch, the time between looks for stored messages that are too old."""
 
 
 class _State(Enum):
@@ -332,18 +330,21 @@ class Gossip:
                     self._score(failed, scoring.UNDELIVERED, "announced but not delivered")
                 self._ask_all()
             elif self._stored:
-                await self._work.wait_at_most(QUIET_MS)
+                await self._work.wait_at_most(self._oldest_expires_in_ms() + TICK_MS - 1)  # so that several go at once
             else:
                 await self._work.wait()
             self._drop_expired()
 
     def _drop_expired(self) -> None:
-        now_ms = self._clock.monotonic_ms()
-        while self._stored:
-            oldest = self._entries.get(self._stored[0])
-            if oldest is not None and oldest.payload is not None and oldest.at_ms + STORED_MS > now_ms:
-                break
+        while self._stored and not self._oldest_expires_in_ms():
             self._drop_oldest_stored()
+
+    def _oldest_expires_in_ms(self) -> int:
+        """How much longer peers can fetch the oldest stored message. 0 if it is too old or gone."""
+        oldest = self._entries.get(self._stored[0])
+        if oldest is None or oldest.payload is None:
+            return 0
+        return max(0, oldest.at_ms + STORED_MS - self._clock.monotonic_ms())
 
     def _announce_recent(self) -> None:
         """Announce the latest messages to the peers that have not sent or announced them."""

@@ -241,9 +241,13 @@ def test_a_quiet_node_seldom_wakes_for_its_stored_messages_and_still_drops_them(
     looks, drop_expired = [], node._drop_expired
     monkeypatch.setattr(node, "_drop_expired", lambda: looks.append(drop_expired()))
     node.publish("t", b"vote")
-    world.wait(gossip.STORED_MS - 1)
-    assert node._stored_bytes == 4
-    world.wait(gossip.QUIET_MS + 1)
+    world.wait(500)
+    node.publish("t", b"later")
+    world.wait(gossip.STORED_MS - 501)
+    assert node._stored_bytes == 9
+    world.wait(gossip.TICK_MS + 1)
+    assert node._stored_bytes == 5
+    world.wait(500)
     assert node._stored_bytes == 0
     world.wait(60_000)
-    assert len(looks) <= 2 + gossip.STORED_MS // gossip.QUIET_MS
+    assert len(looks) <= 2 * 3, "for each message: when it comes, is announced, and expires"
