@@ -7,8 +7,7 @@ a table of bytes with a row for each such block. An address or topic sets three 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from functools import partial
-from itertools import compress, repeat
+from itertools import compress
 from struct import Struct
 from typing import Final, NamedTuple
 
@@ -38,10 +37,6 @@ class BlockSummary(NamedTuple):
     timestamp: int
 
 
-_new_summary: Final = partial(tuple.__new__, BlockSummary)
-"""Three times as quick as the constructor."""
-
-
 class _Section(NamedTuple):
     end: int
     """The last block that was read."""
@@ -63,8 +58,8 @@ def _matching_rows(rows: bytes, groups: Sequence[Sequence[Sequence[int]]]) -> It
                     with_entry &= int.from_bytes(rows[_SUMMARY.size + position // 8 :: _ROW_BYTES]) >> position % 8
             with_this_group |= with_entry
         with_all_groups = with_this_group
-    matching = compress(starts, with_all_groups.to_bytes(len(starts)))
-    return map(_new_summary, map(_SUMMARY.unpack_from, repeat(rows), matching))
+    for start in compress(starts, with_all_groups.to_bytes(len(starts))):
+        yield BlockSummary(*_SUMMARY.unpack_from(rows, start))
 
 
 class BloomIndex:

@@ -22,7 +22,7 @@ ALTERNATIVES_MAX: Final = 8
 """Searching an encoded receipt for more addresses or topics takes longer than decoding it."""
 BLOCKS_READ_TOGETHER: Final = 64
 BYTES_READ_TOGETHER: Final = 256 * 1024
-"""Other threads cannot read the database meanwhile. A read ends with the block that reaches this size."""
+"""A batch ends with the block that reaches this size, because other threads cannot read the database meanwhile."""
 
 StoredBlock: TypeAlias = tuple[Header | BlockSummary, bytes, bytes]
 """A block with its receipts and its body, as the database has them."""
@@ -78,7 +78,7 @@ def stored_block(database: Database, block: Header | BlockSummary) -> StoredBloc
 
 
 def stored_blocks(database: Database, blocks: Sequence[Header | BlockSummary]) -> Iterator[StoredBlock]:
-    """Read blocks, several at a time. For small ones, starting to read takes longer than the reading."""
+    """Read blocks in batches, because opening a read transaction takes longer than reading a small block."""
     done = 0
     while done < len(blocks):
         batch = _first_blocks(database, blocks[done : done + BLOCKS_READ_TOGETHER])
@@ -88,8 +88,9 @@ def stored_blocks(database: Database, blocks: Sequence[Header | BlockSummary]) -
 
 def _first_blocks(database: Database, blocks: Sequence[Header | BlockSummary]) -> list[StoredBlock]:
     """Read the first of these blocks, and further ones up to BYTES_READ_TOGETHER of receipts or bodies."""
-    all_receipts = database.get_many([schema.RECEIPTS + block.hash for block in blocks], BYTES_READ_TOGETHER)
-    bodies = database.get_many([schema.BODY + block.hash for block in blocks[: len(all_receipts)]], BYTES_READ_TOGETHER)
+    all_receipts = database.get_many([schema.receipts(block.hash) for block in blocks], BYTES_READ_TOGETHER)
+    blocks = blocks[: len(all_receipts)]
+    bodies = database.get_many([schema.body(block.hash) for block in blocks], BYTES_READ_TOGETHER)
     return [
         (block, rlp.EMPTY_LIST, b"") if receipts is None or body is None else (block, receipts, body)
         for block, receipts, body in zip(blocks, all_receipts, bodies, strict=False)

@@ -330,7 +330,8 @@ class Gossip:
                     self._score(failed, scoring.UNDELIVERED, "announced but not delivered")
                 self._ask_all()
             elif self._stored:
-                await self._work.wait_at_most(self._oldest_expires_in_ms() + TICK_MS - 1)  # so that several go at once
+                # wake almost a tick late, to drop several messages at once
+                await self._work.wait_at_most(self._oldest_expires_in_ms() + TICK_MS - 1)
             else:
                 await self._work.wait()
             self._drop_expired()

@@ -25,7 +25,7 @@ def use(search: SearchLogs) -> None:
 
 
 def pack_template(text: bytes) -> bytes:
-    """For the JSON of a log with % for each value: the parts between these, each after a byte with its length."""
+    """Split the JSON of a log at each %, which stands for a value. Each part follows a byte with its length."""
     return b"".join([bytes([len(part)]) + part for part in text.split(b"%")])
 
 

@@ -59,7 +59,8 @@ class MappedFile:
         libc = _libc()
         if libc is None or mapped_bytes() <= resident_max:
             return 0
-        if len(self._regions) != 1:  # a second map has another owner, who can close it at any time
+        # if there were several maps, look again: other code made one of them, and may have closed it since
+        if len(self._regions) != 1:
             self._regions = _regions_of(self._name)
         return sum(len(each) for each in self._regions if libc.madvise(each.start, len(each), _MADV_DONTNEED) == 0)
 
