@@ -8,11 +8,9 @@ from __future__ import annotations
 
 import http.client
 import json
-import os
 import statistics
 import time
 from collections.abc import Callable, Sequence
-from pathlib import Path
 from typing import Any, Final
 from urllib.parse import urlsplit
 
@@ -40,7 +38,9 @@ class Server:
 
     def __init__(self, url: str, pid: int) -> None:
         self._connection = http.client.HTTPConnection(urlsplit(url).netloc, timeout=300)
-        self._pid = pid
+        self._cpu_clock = ~pid << 3 | 2  # as clock_getcpuclockid on Linux; /proc only counts steps of 10 ms
+        self.first_rates: dict[bytes, float] = {}
+        """For each search, the requests a CPU second when the node got it for the first time."""
         self.sender = self.ask("eth_accounts")[0]
 
     def ask(self, method: str, *parameters: Any) -> Any:
@@ -62,8 +62,7 @@ class Server:
 
     def cpu_seconds(self) -> float:
         """Processor time of the node so far."""
-        fields = Path(f"/proc/{self._pid}/stat").read_text().rsplit(")", 1)[1].split()
-        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+        return time.clock_gettime(self._cpu_clock)
 
     def rate(self, question: bytes) -> float:
         """Requests a CPU second."""
@@ -71,7 +70,7 @@ class Server:
         while time.monotonic() < until:
             self.post(question)
             count += 1
-        return count / max(self.cpu_seconds() - before, 0.01)
+        return count / (self.cpu_seconds() - before)
 
     def new_token(self) -> tuple[str, str]:
         """Deploy a token. Returns its address and the number of its block."""
@@ -100,8 +99,11 @@ class Server:
         """A request for a token's logs, or for its transfers to one receiver. It must find ``count`` logs."""
         topics = [] if receiver is None else [None, None, "0x" + _word(receiver).hex()]
         criteria = {"address": token, "fromBlock": first, "toBlock": "latest", "topics": topics}
-        assert len(self.ask("eth_getLogs", criteria)) == count
-        return _request("eth_getLogs", [criteria])
+        question, before = _request("eth_getLogs", [criteria]), self.cpu_seconds()
+        response = self.post(question)
+        self.first_rates[question] = 1 / (self.cpu_seconds() - before)
+        assert len(json.loads(response)["result"]) == count
+        return question
 
     def checked(self, method: str, *parameters: Any) -> bytes:
         """A request that must succeed."""
@@ -155,8 +157,8 @@ def _long_chain(server: Server) -> Questions:
     for number in range(BLOCKS):
         server.mine(token, [number % RECEIVERS])
     return {
-        "eth_getLogs, a log in each block": server.search(token, first, 1 + BLOCKS),
         "eth_getLogs, a log in each block, one receiver": server.search(token, first, BLOCKS // RECEIVERS, 0),
+        "eth_getLogs, a log in each block": server.search(token, first, 1 + BLOCKS),
     }
 
 
@@ -166,13 +168,16 @@ def _busy_chain(server: Server) -> Questions:
     for _ in range(BUSY_BLOCKS):
         server.mine(token, range(RECEIVERS))
     return {
-        "eth_getLogs, busy blocks": server.search(token, first, 1 + BUSY_BLOCKS * RECEIVERS),
         "eth_getLogs, busy blocks, one receiver": server.search(token, first, BUSY_BLOCKS, 0),
+        "eth_getLogs, busy blocks": server.search(token, first, 1 + BUSY_BLOCKS * RECEIVERS),
     }
 
 
 def measure(servers: dict[str, Server], say: Callable[[str], None]) -> dict[str, dict[str, float]]:
-    """For each question the requests a CPU second of each server; medians of several rounds in turn."""
+    """For each question the requests a CPU second of each server; medians of several rounds in turn.
+
+    The first time of each search is also listed, because no cache helps it. That is a single measurement.
+    """
     rates: dict[str, dict[str, float]] = {}
     for make_chain in (_quiet_chain, _long_chain, _busy_chain):
         say(f"reads: {make_chain.__doc__}")
@@ -180,4 +185,7 @@ def measure(servers: dict[str, Server], say: Callable[[str], None]) -> dict[str,
         for title in next(iter(questions.values())):
             rounds = [{name: servers[name].rate(questions[name][title]) for name in servers} for _ in range(ROUNDS)]
             rates[title] = {name: round(statistics.median(found[name] for found in rounds), 1) for name in servers}
+            for name, server in servers.items():
+                if first := server.first_rates.get(questions[name][title]):
+                    rates.setdefault(f"{title}, first time", {})[name] = round(first, 1)
     return rates
