@@ -2,12 +2,15 @@
 
 The filters of blocks with logs are kept in sections, so that a search over many blocks reads few headers. A section is
 a table of bytes with a row for each such block. An address or topic sets three bits, so a search reads three columns.
+
+The database gets a section with its last block. Searches make the other sections from the headers, and cache them: the
+newest one, and those of blocks that came from fast sync or from an earlier version.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from itertools import compress
+from itertools import compress, pairwise
 from struct import Struct
 from typing import Final, NamedTuple
 
@@ -15,10 +18,12 @@ from evmesh.node.chain.store import ChainStore
 from evmesh.node.primitives.bounded_cache import BoundedCache
 from evmesh.node.primitives.scalars import ZERO_HASH, Hash32
 from evmesh.node.storage import schema
-from evmesh.node.types.blocks import bloom_of, timestamp_of
-from evmesh.node.types.receipts import BLOOM_BYTES, bloom_positions
+from evmesh.node.storage.database import Batch
+from evmesh.node.types.blocks import Block, bloom_of, timestamp_of
+from evmesh.node.types.receipts import BLOOM_BYTES, EMPTY_BLOOM, bloom_positions
 
-SECTION_BLOCKS: Final = 1024
+SECTION_BLOCKS: Final = 256
+"""Stored sections have this size, so another size needs another table."""
 BLOOMS_KEPT: Final = 24_576
 """7.5 MB. The cache is sure to keep only half of them, which is enough for a search over 10,000 blocks."""
 READ_AGAIN_MAX: Final = 16
@@ -42,6 +47,29 @@ class _Section(NamedTuple):
     """The last block that was read."""
     end_hash: Hash32
     rows: bytes
+
+
+def _row(number: int, block_hash: Hash32, timestamp: int, bloom: bytes) -> bytes:
+    return _SUMMARY.pack(number, block_hash, timestamp) + bloom[::-1]
+
+
+def _ends_section(block: Block) -> bool:
+    return (block.number + 1) % SECTION_BLOCKS == 0
+
+
+def stage_sections(batch: Batch, store: ChainStore, added: Sequence[Block], removed: Sequence[Block]) -> None:
+    """Store the sections that end with an added block, and delete those that end with a removed one."""
+    for end in filter(_ends_section, removed):
+        batch.delete(schema.blooms(end.hash))
+    new = {block.number: block.header for block in added}
+    for end in filter(_ends_section, added):
+        numbers = range(end.number + 1 - SECTION_BLOCKS, end.number + 1)
+        headers = [header for number in numbers if (header := new.get(number) or store.canonical_header(number))]
+        # a chain can start within a section, and the store still has the chain that it replaces
+        if len(headers) == SECTION_BLOCKS and all(child.parent_hash == one.hash for one, child in pairwise(headers)):
+            with_logs = (header for header in headers if header.logs_bloom != EMPTY_BLOOM)
+            rows = [_row(header.number, header.hash, header.timestamp, header.logs_bloom) for header in with_logs]
+            batch.put(schema.blooms(end.hash), b"".join(rows))
 
 
 def _matching_rows(rows: bytes, groups: Sequence[Sequence[Sequence[int]]]) -> Iterator[BlockSummary]:
@@ -79,11 +107,16 @@ class BloomIndex:
         """For each section, yield those of blocks ``first..last`` that may have an address or topic of each group."""
         positions = [list(map(bloom_positions, group)) for group in groups]
         for start in range(first - first % SECTION_BLOCKS, last + 1, SECTION_BLOCKS):
-            matching = _matching_rows(self._rows(start, last), positions)
+            stored = self._stored_rows(start)
+            matching = _matching_rows(self._rows(start, last) if stored is None else stored, positions)
             yield [block for block in matching if first <= block.number <= last]
 
+    def _stored_rows(self, start: int) -> bytes | None:
+        end_hash = self._store.written_hash(start + SECTION_BLOCKS - 1)
+        return None if end_hash is None else self._store.database.get(schema.blooms(end_hash))
+
     def _rows(self, start: int, last: int) -> bytes:
-        """The rows of a section, at least up to block ``last``. Reads only those that are not kept."""
+        """The rows of a section, at least up to block ``last``. Reads only the headers of those that are not cached."""
         section = self._sections.get(start)
         if section is None or self._store.written_hash(section.end) != section.end_hash:
             section = _Section(start - 1, ZERO_HASH, b"")
@@ -102,4 +135,4 @@ class BloomIndex:
         for number, block_hash in self._store.canonical_hashes(start, last):
             raw = self._store.database.get(schema.header(block_hash))
             if raw is not None and (bloom := bloom_of(raw)):
-                yield _SUMMARY.pack(number, block_hash, timestamp_of(raw)) + bloom.to_bytes(BLOOM_BYTES, "little")
+                yield _row(number, block_hash, timestamp_of(raw), bloom.to_bytes(BLOOM_BYTES))

@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from evmesh.node.chain.blooms import stage_sections
 from evmesh.node.chain.candidates import Candidate, Candidates
 from evmesh.node.chain.feed import Feed, Finalized, NewHead
 from evmesh.node.chain.ground import Ground
@@ -147,6 +148,7 @@ class Head:
                 elif changed is not None:
                     changed.update(dict.fromkeys(candidate.changed))
             self._store.stage_canonical(batch, block)
+        stage_sections(batch, self._store, added, removed)
         backlog = self._store.transactions.stage(batch, added, removed)
         for block_hash, seal in seals.items():
             self._store.stage_seal(batch, block_hash, seal)

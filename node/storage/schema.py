@@ -9,6 +9,7 @@
 | r | block hash | receipts: RLP list of consensus encodings |
 | f | block hash | the senders of its transactions, 20 bytes each; where it is missing, they are recovered |
 | p | block hash | offsets of its transactions and receipts (chain/excerpts.py); may be missing |
+| l | block hash | bloom filters of the section of blocks that ends with this one (chain/blooms.py); may be missing |
 | a | block hash | RLP of the block access list (EIP-7928) |
 | s | block hash | seal: the proof that consensus decided the block (certificate) |
 | o | block hash | state changes that consensus prescribed for the block |
@@ -43,6 +44,7 @@ BODY: Final = b"b"
 RECEIPTS: Final = b"r"
 SENDERS: Final = b"f"
 OFFSETS: Final = b"p"
+BLOOMS: Final = b"l"
 ACCESS_LIST: Final = b"a"
 SEAL: Final = b"s"
 OPERATIONS: Final = b"o"
@@ -69,7 +71,7 @@ def _by_number(prefix: bytes) -> Callable[[int], bytes]:
 trie_node, code = _by_hash(NODE), _by_hash(CODE)
 header, body, receipts, access_list = _by_hash(HEADER), _by_hash(BODY), _by_hash(RECEIPTS), _by_hash(ACCESS_LIST)
 seal, operations, ground, senders = _by_hash(SEAL), _by_hash(OPERATIONS), _by_hash(GROUND), _by_hash(SENDERS)
-transaction, offsets, order = _by_hash(TRANSACTION), _by_hash(OFFSETS), _by_hash(ORDER)
+transaction, offsets, blooms, order = _by_hash(TRANSACTION), _by_hash(OFFSETS), _by_hash(BLOOMS), _by_hash(ORDER)
 canonical, decision, snapshot = _by_number(CANONICAL), _by_number(DECISION), _by_number(SNAPSHOT)
 consensus_log, evidence = _by_number(CONSENSUS_LOG), _by_number(EVIDENCE)
 """Functions that make the keys in the table above."""

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from evmesh.node.chain import blooms, excerpts, logs
+from evmesh.node.chain import blooms, excerpts, head, logs
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.genesis import genesis_from_json
 from evmesh.node.chain.logs import LogFilter, logs_in, stored_block
@@ -15,9 +15,9 @@ from evmesh.node.primitives import rlp
 from evmesh.node.primitives.scalars import Address
 from evmesh.node.storage import schema
 from evmesh.node.storage.database import Batch, MemoryDatabase
-from evmesh.node.types.blocks import bloom_of
+from evmesh.node.types.blocks import Block, bloom_of, changed
 from evmesh.node.types.transactions import Transaction
-from tests.builders import address, advance, build, genesis_json, key, make_chain, transfer
+from tests.builders import address, advance, build, finalize, genesis_json, key, make_chain, transfer
 
 LOGGER = Address(b"\xaa" * 20)
 CODE = bytes.fromhex("600035" + "60006000" + "a1" + "00")
@@ -29,6 +29,13 @@ def chain() -> Chain:
     document = genesis_json()
     document["alloc"]["0x" + LOGGER.hex()] = {"code": "0x" + CODE.hex(), "balance": "0x0"}
     return make_chain(genesis=genesis_from_json(document))
+
+
+@pytest.fixture(params=[True, False], ids=["stored sections", "as earlier versions"])
+def stores_sections(request, monkeypatch):
+    if not request.param:
+        monkeypatch.setattr(head, "stage_sections", lambda *given: None)
+    return request.param
 
 
 def _log(nonce: int, topic: int, sender: int = 0) -> Transaction:
@@ -65,6 +72,7 @@ async def test_logs_are_found_by_address_and_topic(chain: Chain) -> None:
     assert len(_found(chain, 0, 2, LogFilter())) == 3
 
 
+@pytest.mark.usefixtures("stores_sections")
 async def test_a_section_holds_until_a_reorganisation(chain: Chain, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(blooms, "SECTION_BLOCKS", 2)
     base = await advance(chain, _log(0, 1))
@@ -81,6 +89,7 @@ async def test_a_section_holds_until_a_reorganisation(chain: Chain, monkeypatch:
     assert [number for number, *_ in _found(chain, 0, 3, _topic(2))] == [2]
 
 
+@pytest.mark.usefixtures("stores_sections")
 async def test_a_search_during_the_write_of_a_reorganisation_keeps_nothing_wrong(
     chain: Chain, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -99,7 +108,7 @@ async def test_a_search_during_the_write_of_a_reorganisation_keeps_nothing_wrong
     assert _found(chain, 0, 3, _topic(1)) == [(1, 0, 0), (2, 0, 0), (3, 0, 0)]
 
 
-async def test_a_known_section_is_not_read_again(chain: Chain, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_headers_are_read_once_and_only_without_a_stored_section(chain, monkeypatch, stores_sections):
     monkeypatch.setattr(blooms, "SECTION_BLOCKS", 2)
     for nonce in range(4):
         await advance(chain, _log(nonce, nonce))
@@ -109,7 +118,48 @@ async def test_a_known_section_is_not_read_again(chain: Chain, monkeypatch: pyte
         chain.store, "canonical_hashes", lambda first, last: read.append(first) or canonical_hashes(first, last)
     )
     assert _found(chain, 0, 4, _topic(3)) == _found(chain, 0, 4, _topic(3)) == [(4, 0, 0)]
-    assert read == [0, 2, 4, 4], "the last section has one block only, so it can still grow"
+    assert read == ([4, 4] if stores_sections else [0, 2, 4, 4]), "the last section has one block, so it can still grow"
+
+
+def _stored_sections(chain):
+    return {key[1:]: rows for key, rows in chain.store.database.iterate(schema.BLOOMS)}
+
+
+async def test_the_database_has_the_sections_of_the_canonical_chain(chain, monkeypatch):
+    monkeypatch.setattr(blooms, "SECTION_BLOCKS", 3)
+    base = await advance(chain, _log(0, 1))
+    left, right = [base], [base]
+    for nonce in range(4):
+        left.append(await build(chain, left[-1].header, _log(nonce + 1, 1)))
+        right.append(await build(chain, right[-1].header, *[_log(0, 2, sender=1)][nonce:]))
+    for branch in (left, right, left, right):
+        await chain.forkchoice_updated(branch[-1].hash, base.hash, base.hash, {})
+        assert _stored_sections(chain).keys() == {branch[1].hash, branch[4].hash}
+    assert _stored_sections(chain)[right[4].hash] == b"", "blocks without logs take no room"
+    reopened = make_chain(chain.store.database, chain.genesis)
+    monkeypatch.delattr(type(reopened.store), "canonical_hashes")
+    assert _found(reopened, 0, 5, LogFilter()) == [(1, 0, 0), (2, 0, 0)]
+
+
+async def test_a_section_of_a_branch_that_an_earlier_version_has_left_is_not_used(chain, monkeypatch):
+    monkeypatch.setattr(blooms, "SECTION_BLOCKS", 2)
+    genesis = chain.head
+    left, right = await build(chain, genesis, _log(0, 1)), await build(chain, genesis, _log(0, 2))
+    await chain.forkchoice_updated(left.hash, genesis.hash, genesis.hash, {})
+    monkeypatch.setattr(head, "stage_sections", lambda *given: None)
+    await finalize(chain, right)
+    assert _stored_sections(chain).keys() == {left.hash}
+    assert (_found(chain, 0, 1, _topic(1)), _found(chain, 0, 1, _topic(2))) == ([], [(1, 0, 0)])
+
+
+@pytest.mark.parametrize("old_blocks", [0, 2])
+async def test_a_chain_that_starts_within_a_section_does_not_store_it(chain, monkeypatch, old_blocks):
+    """As after anvil_loadState. The replaced chain may have the missing numbers."""
+    monkeypatch.setattr(blooms, "SECTION_BLOCKS", 4)
+    removed = [await advance(chain, _log(nonce, 1)) for nonce in range(old_blocks)]
+    first, batch = Block(changed(chain.head, parent_hash=b"x" * 32, number=3 if removed else 7), ()), Batch()
+    blooms.stage_sections(batch, chain.store, [first], removed)
+    assert not batch.entries
 
 
 async def test_a_section_that_grows_is_read_on_from_its_end(chain: Chain, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -149,6 +199,7 @@ def _random_logs(chance, nonce):
     return replace(transfer(0, nonce, data=code, gas_limit=200_000, **fees), to=None).signed_by(key(0))
 
 
+@pytest.mark.usefixtures("stores_sections")
 async def test_a_search_finds_the_same_as_a_look_at_each_log(chain, monkeypatch):
     monkeypatch.setattr(blooms, "SECTION_BLOCKS", 4)
     monkeypatch.setattr(excerpts, "TRANSACTIONS_MIN", 4)

@@ -15,6 +15,7 @@ KEYS = {
     "RECEIPTS": schema.receipts(HASH),
     "SENDERS": schema.senders(HASH),
     "OFFSETS": schema.offsets(HASH),
+    "BLOOMS": schema.blooms(HASH),
     "ACCESS_LIST": schema.access_list(HASH),
     "SEAL": schema.seal(HASH),
     "OPERATIONS": schema.operations(HASH),
