@@ -127,7 +127,9 @@ class ChainStore:
             if header is None or body is None or receipts is None:
                 return None
             self._contents.make_room(packed_weight(body, receipts))
-            senders, offsets = get(schema.senders(block_hash)), get(schema.offsets(block_hash))
+            senders = offsets = None
+            if receipts != rlp.EMPTY_LIST:  # most blocks are empty, and a key that is missing takes as long to read
+                senders, offsets = get(schema.senders(block_hash)), get(schema.offsets(block_hash))
             packed = PackedContents(header, body, senders, receipts, offsets)
             if not packed.senders_fit:
                 raise _damaged_senders(block_hash)

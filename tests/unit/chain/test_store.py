@@ -55,6 +55,14 @@ async def test_a_block_that_an_earlier_version_stored_has_its_senders_recovered(
     assert len(recovered) == 2
 
 
+async def test_an_empty_block_is_read_without_looking_for_senders_or_offsets(monkeypatch):
+    database, keys = MemoryDatabase(), []
+    block, get = await advance(make_chain(database)), database.get
+    monkeypatch.setattr(database, "get", lambda key: keys.append(key) or get(key))
+    assert ChainStore(database).contents(block.hash).size == len(block.encode())
+    assert keys == [schema.header(block.hash), schema.body(block.hash), schema.receipts(block.hash)]
+
+
 async def test_damaged_senders_are_an_error(senders_in):
     database, block_hash = await stored_block()
     batch = Batch()
