@@ -10,7 +10,8 @@ import http.client
 import json
 import statistics
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from itertools import cycle, repeat
 from typing import Any, Final
 from urllib.parse import urlsplit
 
@@ -30,7 +31,9 @@ READER: Final = "0x" + "ab" * 20
 READER_CODE: Final = "0x" + "".join(f"60{slot:02x}5450" for slot in range(200))
 """Reads 200 slots with 420,000 gas, as a multicall for 200 balances does."""
 
-Questions = dict[str, bytes]
+Question = bytes | Iterator[bytes]
+"""A request that is repeated, or an endless series of different ones."""
+Questions = dict[str, Question]
 
 
 class Server:
@@ -39,7 +42,7 @@ class Server:
     def __init__(self, url: str, pid: int) -> None:
         self._connection = http.client.HTTPConnection(urlsplit(url).netloc, timeout=300)
         self._cpu_clock = ~pid << 3 | 2  # as clock_getcpuclockid on Linux; /proc only counts steps of 10 ms
-        self.first_rates: dict[bytes, float] = {}
+        self.first_rates: dict[Question, float] = {}
         """For each search, the requests a CPU second when the node got it for the first time."""
         self.sender = self.ask("eth_accounts")[0]
 
@@ -64,11 +67,12 @@ class Server:
         """Processor time of the node so far."""
         return time.clock_gettime(self._cpu_clock)
 
-    def rate(self, question: bytes) -> float:
+    def rate(self, question: Question) -> float:
         """Requests a CPU second."""
+        requests = repeat(question) if isinstance(question, bytes) else question
         count, before, until = 0, self.cpu_seconds(), time.monotonic() + ROUND_SECONDS
         while time.monotonic() < until:
-            self.post(question)
+            self.post(next(requests))
             count += 1
         return count / (self.cpu_seconds() - before)
 
@@ -110,6 +114,11 @@ class Server:
         self.ask(method, *parameters)
         return _request(method, parameters)
 
+    def series(self, method: str, parameters: Sequence[Sequence[Any]]) -> Iterator[bytes]:
+        """Requests with these parameters, in turn. The first one must succeed."""
+        self.ask(method, *parameters[0])
+        return cycle([_request(method, each) for each in parameters])
+
     def _receipt(self, transaction_hash: str) -> Any:
         while (receipt := self.ask("eth_getTransactionReceipt", transaction_hash)) is None:
             pass
@@ -123,6 +132,11 @@ def _request(method: str, parameters: Any) -> bytes:
 def _word(receiver: int) -> bytes:
     """The address of the receiver with this number, in 32 bytes."""
     return bytes(12) + keccak256(bytes([receiver]))[12:]
+
+
+def _numbers(first: str, count: int) -> list[str]:
+    """The numbers of the blocks after ``first``."""
+    return [hex(int(first, 16) + 1 + offset) for offset in range(count)]
 
 
 def _quiet_chain(server: Server) -> Questions:
@@ -147,6 +161,9 @@ def _quiet_chain(server: Server) -> Questions:
         "eth_getLogs": server.search(token, first, 1 + SPREAD + TOGETHER),
         "eth_getBlockByNumber": server.checked("eth_getBlockByNumber", full, True),
         "eth_getBlockByNumber, empty": server.checked("eth_getBlockByNumber", empty, True),
+        "eth_getBlockByNumber, block by block, empty": server.series(
+            "eth_getBlockByNumber", [(number, True) for number in _numbers(first, BLOCKS)]
+        ),
         "eth_getLogs, an empty block": server.checked("eth_getLogs", {"fromBlock": empty, "toBlock": empty}),
     }
 
@@ -156,9 +173,16 @@ def _long_chain(server: Server) -> Questions:
     token, first = server.new_token()
     for number in range(BLOCKS):
         server.mine(token, [number % RECEIVERS])
+    numbers = _numbers(first, BLOCKS)
     return {
         "eth_getLogs, a log in each block, one receiver": server.search(token, first, BLOCKS // RECEIVERS, 0),
         "eth_getLogs, a log in each block": server.search(token, first, 1 + BLOCKS),
+        "eth_getLogs, block by block": server.series(
+            "eth_getLogs", [[{"fromBlock": number, "toBlock": number}] for number in numbers]
+        ),
+        "eth_getBlockByNumber, block by block": server.series(
+            "eth_getBlockByNumber", [(number, True) for number in numbers]
+        ),
     }
 
 
