@@ -3,8 +3,8 @@
 The filters of blocks with logs are kept in sections, so that a search over many blocks reads few headers. A section is
 a table of bytes with a row for each such block. An address or topic sets three bits, so a search reads three columns.
 
-The database gets a section with its last block. Searches make the other sections from the headers, and cache them: the
-newest one, and those of blocks that came from fast sync or from an earlier version.
+A node stores a section when its last block becomes canonical. The database lacks the newest section, and those from
+fast sync or an earlier version. Searches make these from the headers, and cache them.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ def stage_sections(batch: Batch, store: ChainStore, added: Sequence[Block], remo
     for end in filter(_ends_section, added):
         numbers = range(end.number + 1 - SECTION_BLOCKS, end.number + 1)
         headers = [header for number in numbers if (header := new.get(number) or store.canonical_header(number))]
-        # a chain can start within a section, and the store still has the chain that it replaces
+        # a new chain can start within a section: then the lower numbers are missing, or belong to the old chain
         if len(headers) == SECTION_BLOCKS and all(child.parent_hash == one.hash for one, child in pairwise(headers)):
             with_logs = (header for header in headers if header.logs_bloom != EMPTY_BLOOM)
             rows = [_row(header.number, header.hash, header.timestamp, header.logs_bloom) for header in with_logs]

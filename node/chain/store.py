@@ -128,7 +128,7 @@ class ChainStore:
                 return None
             self._contents.make_room(packed_weight(body, receipts))
             senders = offsets = None
-            if receipts != rlp.EMPTY_LIST:  # most blocks are empty, and a key that is missing takes as long to read
+            if receipts != rlp.EMPTY_LIST:  # an empty block has neither, and looking for them takes time
                 senders, offsets = get(schema.senders(block_hash)), get(schema.offsets(block_hash))
             packed = PackedContents(header, body, senders, receipts, offsets)
             if not packed.senders_fit:

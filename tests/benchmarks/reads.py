@@ -200,7 +200,7 @@ def _busy_chain(server: Server) -> Questions:
 def measure(servers: dict[str, Server], say: Callable[[str], None]) -> dict[str, dict[str, float]]:
     """For each question the requests a CPU second of each server; medians of several rounds in turn.
 
-    The first time of each search is also listed, because no cache helps it. That is a single measurement.
+    Caches favour repeated requests, so the first time of each search is listed, too. That is a single measurement.
     """
     rates: dict[str, dict[str, float]] = {}
     for make_chain in (_quiet_chain, _long_chain, _busy_chain):
