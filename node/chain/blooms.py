@@ -66,7 +66,8 @@ def stage_sections(batch: Batch, store: ChainStore, added: Sequence[Block], remo
         numbers = range(end.number + 1 - SECTION_BLOCKS, end.number + 1)
         headers = [header for number in numbers if (header := new.get(number) or store.canonical_header(number))]
         # a new chain can start within a section: then the lower numbers are missing, or belong to the old chain
-        if len(headers) == SECTION_BLOCKS and all(child.parent_hash == one.hash for one, child in pairwise(headers)):
+        is_linked = all(child.parent_hash == parent.hash for parent, child in pairwise(headers))
+        if len(headers) == SECTION_BLOCKS and is_linked:
             with_logs = (header for header in headers if header.logs_bloom != EMPTY_BLOOM)
             rows = [_row(header.number, header.hash, header.timestamp, header.logs_bloom) for header in with_logs]
             batch.put(schema.blooms(end.hash), b"".join(rows))
@@ -108,15 +109,15 @@ class BloomIndex:
         positions = [list(map(bloom_positions, group)) for group in groups]
         for start in range(first - first % SECTION_BLOCKS, last + 1, SECTION_BLOCKS):
             stored = self._stored_rows(start)
-            matching = _matching_rows(self._rows(start, last) if stored is None else stored, positions)
+            matching = _matching_rows(self._rows_from_headers(start, last) if stored is None else stored, positions)
             yield [block for block in matching if first <= block.number <= last]
 
     def _stored_rows(self, start: int) -> bytes | None:
         end_hash = self._store.written_hash(start + SECTION_BLOCKS - 1)
         return None if end_hash is None else self._store.database.get(schema.blooms(end_hash))
 
-    def _rows(self, start: int, last: int) -> bytes:
-        """The rows of a section, at least up to block ``last``. Reads only the headers of those that are not cached."""
+    def _rows_from_headers(self, start: int, last: int) -> bytes:
+        """The rows of a section, at least up to block ``last``. Rows in the cache are not read again."""
         section = self._sections.get(start)
         if section is None or self._store.written_hash(section.end) != section.end_hash:
             section = _Section(start - 1, ZERO_HASH, b"")

@@ -128,10 +128,11 @@ def _stored_sections(chain):
 async def test_the_database_has_the_sections_of_the_canonical_chain(chain, monkeypatch):
     monkeypatch.setattr(blooms, "SECTION_BLOCKS", 3)
     base = await advance(chain, _log(0, 1))
-    left, right = [base], [base]
-    for nonce in range(4):
-        left.append(await build(chain, left[-1].header, _log(nonce + 1, 1)))
-        right.append(await build(chain, right[-1].header, *[_log(0, 2, sender=1)][nonce:]))
+    left, right = [base], [base, await build(chain, base.header, _log(0, 2, sender=1))]
+    for nonce in range(1, 5):
+        left.append(await build(chain, left[-1].header, _log(nonce, 1)))
+    for _ in range(3):
+        right.append(await build(chain, right[-1].header))
     for branch in (left, right, left, right):
         await chain.forkchoice_updated(branch[-1].hash, base.hash, base.hash, {})
         assert _stored_sections(chain).keys() == {branch[1].hash, branch[4].hash}
