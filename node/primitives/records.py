@@ -28,10 +28,10 @@ class Record:
         self.fields = fields
         self.types = bytes(fields.values())
 
-    def read(self, data: bytes) -> tuple[Any, ...]:
-        """Decode one list. Raises RLPError, which names the field."""
+    def read(self, data: bytes, items: list[rlp.Item] | None = None) -> tuple[Any, ...]:
+        """Decode one list. Raises RLPError, which names the field. ``items``: the list, if it is decoded already."""
         found = _function[0](data, self.types) if _function else None
-        return self.from_items(rlp.decode_list(data)) if found is None else found
+        return self.from_items(items or rlp.decode_list(data)) if found is None else found
 
     def from_items(self, items: list[rlp.Item]) -> tuple[Any, ...]:
         """The values of decoded items. Raises RLPError, which names the field."""

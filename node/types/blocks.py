@@ -7,7 +7,7 @@ checks use that line. Forks only ever added fields at the end. So a fork has the
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import KW_ONLY, field
 from enum import Enum
 from functools import cache
@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final, get_type_hints
 from evmesh.node.crypto.hashes import EMPTY_LIST_KECCAK, EMPTY_TRIE_ROOT, keccak256
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.frozen import frozen, remember
+from evmesh.node.primitives.records import ANY, STRING, Record
 from evmesh.node.primitives.scalars import ZERO_HASH, Address, Hash32
 from evmesh.node.types import transactions
 from evmesh.node.types.invalid import BlockReason, InvalidBlock
@@ -132,11 +133,6 @@ HEADER_FIELDS: Final[Mapping[str, HeaderField]] = {
 LATER_FIELDS: Final = tuple(name for name, known in HEADER_FIELDS.items() if known.empty is not None)
 """The fields that headers of some forks do not have."""
 _VALUES: Final = attrgetter(*HEADER_FIELDS)
-_READERS: Final[tuple[tuple[str, str, Callable[[rlp.Item, str, Any], int | bytes], int | None], ...]] = tuple(
-    (name, known.json, rlp.as_int if known.form.is_number else rlp.as_bytes, known.form.value[1])
-    for name, known in HEADER_FIELDS.items()
-)
-"""Of each header field: its name, the name for errors, and how to read it."""
 _ALWAYS: Final = len(HEADER_FIELDS) - len(LATER_FIELDS)
 HEADER_ITEM_COUNTS: Final = (
     *(_ALWAYS + at for at, name in enumerate(LATER_FIELDS) if not HEADER_FIELDS[name].same_fork),
@@ -160,20 +156,38 @@ def _empty_fields(last: str | None) -> Mapping[str, Any]:
     return {name: HEADER_FIELDS[name].empty for name in names}
 
 
+@cache
+def _record(item_count: int) -> Record:
+    """Reads the headers that have so many RLP items. Raises RLPError."""
+    if item_count not in HEADER_ITEM_COUNTS:
+        raise rlp.RLPError(f"header: {item_count} items fit no fork")
+    fields = list(HEADER_FIELDS.values())[:item_count]
+    return Record("header", **{known.json: _record_type(known.form) for known in fields})
+
+
+def _record_type(form: Form) -> int:
+    size: int | None = form.value[1]
+    if size is None or form is Form.BLOOM:  # records have no type for 256 bytes, so _header checks that length
+        return ANY
+    return size // 8 if form.is_number else STRING + size
+
+
+def _header(values: tuple[Any, ...]) -> Header:
+    header = Header(**dict(zip(HEADER_FIELDS, values, strict=False)))
+    rlp.as_bytes(header.logs_bloom, "logsBloom", BLOOM_BYTES)
+    return header
+
+
 def header_from_item(item: rlp.Item) -> Header:
     """Make a header from a decoded RLP item. Raises RLPError, which names the field."""
     items = rlp.as_list(item, "header")
-    if len(items) not in HEADER_ITEM_COUNTS:
-        raise rlp.RLPError(f"header: {len(items)} items fit no fork")
-    found: dict[str, Any] = {}
-    for (name, shown, read, size), value in zip(_READERS, items, strict=False):
-        found[name] = read(value, shown, size)
-    return Header(**found)
+    return _header(_record(len(items)).from_items(items))
 
 
 def decode_header(data: bytes) -> Header:
     """Decode one header. Raises RLPError."""
-    header = header_from_item(rlp.decode(rlp.limited(data)))
+    items = rlp.as_list(rlp.decode(rlp.limited(data)), "header")
+    header = _header(_record(len(items)).read(data, items))
     remember(header, "_raw", data)  # the same bytes that encode() makes, as RLP has one form
     return header
 

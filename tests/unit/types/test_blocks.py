@@ -12,6 +12,7 @@ from evmesh.node.crypto.hashes import EMPTY_LIST_KECCAK, EMPTY_TRIE_ROOT
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.scalars import ZERO_ADDRESS, ZERO_HASH, Address, Hash32
 from evmesh.node.types.blocks import (
+    HEADER_FIELDS,
     Block,
     Header,
     Withdrawal,
@@ -19,6 +20,7 @@ from evmesh.node.types.blocks import (
     decode_block,
     decode_body,
     decode_header,
+    header_from_item,
 )
 from evmesh.node.types.invalid import BlockReason, InvalidBlock, InvalidTransaction
 from evmesh.node.types.receipts import EMPTY_BLOOM
@@ -124,8 +126,11 @@ def test_headers_of_a_length_that_no_fork_has(count: int) -> None:
 def test_malformed_header_fields(index: int, item: rlp.Item) -> None:
     items = rlp.decode_list(GOOD.encode())
     items[index] = item
-    with pytest.raises(rlp.RLPError):
+    name = list(HEADER_FIELDS.values())[index].json
+    with pytest.raises(rlp.RLPError, match=f"^{name}: "):
         decode_header(rlp.encode(items))
+    with pytest.raises(rlp.RLPError, match=f"^{name}: "):
+        header_from_item(items)
 
 
 @pytest.mark.parametrize(("index", "item"), [(21, b"\x01" * 31), (21, []), (22, b"\x01" * 9), (22, b"\x00"), (22, [])])
