@@ -117,7 +117,9 @@ class PackedContents(Contents):
     def unpacked(self) -> Contents:
         """A decoded copy."""
         block = Block(self.header, tuple(self.transactions), self.ommers, self.withdrawals)
-        return Contents(block, tuple(self.receipts))
+        contents = Contents(block, tuple(self.receipts))
+        contents.size = self.size  # computing it again would encode the transactions
+        return contents
 
     @cached_property
     def transaction_hashes(self) -> list[Hash32]:

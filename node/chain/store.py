@@ -19,7 +19,7 @@ from evmesh.node.primitives.bounded_cache import BoundedCache
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.storage import schema
 from evmesh.node.storage.database import Batch, Database
-from evmesh.node.types.blocks import Block, Header, decode_body, decode_header, packed_block
+from evmesh.node.types.blocks import EMPTY_BODIES, Block, Header, decode_body, decode_header, packed_block
 from evmesh.node.types.operations import MalformedOperations, Operation, decode_operations, encode_operations
 from evmesh.node.types.receipts import Receipt, encode_receipts
 from evmesh.node.types.transactions import known_senders, restore_senders
@@ -121,21 +121,26 @@ class ChainStore:
     def contents(self, block_hash: bytes) -> Contents | None:
         """The transactions and receipts of a stored block. Raises CorruptDatabase."""
         contents = self._contents.get(block_hash)
-        if contents is None:
-            header, get = self.header(block_hash), self.database.get
-            body, receipts = get(schema.body(block_hash)), get(schema.receipts(block_hash))
-            if header is None or body is None or receipts is None:
-                return None
-            self._contents.make_room(packed_weight(body, receipts))
-            senders = offsets = None
-            if receipts != rlp.EMPTY_LIST:  # an empty block has neither, and looking for them takes time
-                senders, offsets = get(schema.senders(block_hash)), get(schema.offsets(block_hash))
-            packed = PackedContents(header, body, senders, receipts, offsets)
-            if not packed.senders_fit:
-                raise _damaged_senders(block_hash)
-            contents = packed if packed.weight > UNPACKED_TRANSACTIONS_MAX else packed.unpacked()
+        if contents is None and (contents := self._read_contents(block_hash)) is not None:
             self._contents.put(block_hash, contents)
         return contents
+
+    def _read_contents(self, block_hash: bytes) -> Contents | None:
+        get = self.database.get
+        header, body = self.header(block_hash), get(schema.body(block_hash))
+        if header is None or body is None:
+            return None
+        if body in EMPTY_BODIES:  # most blocks of a quiet network; each further read would take time
+            return Contents(decode_body(header, body))
+        receipts = get(schema.receipts(block_hash))
+        if receipts is None:
+            return None
+        self._contents.make_room(packed_weight(body, receipts))
+        senders, offsets = get(schema.senders(block_hash)), get(schema.offsets(block_hash))
+        packed = PackedContents(header, body, senders, receipts, offsets)
+        if not packed.senders_fit:
+            raise _damaged_senders(block_hash)
+        return packed if packed.weight > UNPACKED_TRANSACTIONS_MAX else packed.unpacked()
 
     def excerpt(self, header: Header, index: int) -> Contents | Excerpt | None:
         """Contents with the item at this index. None: the caller must read the whole block. Raises CorruptDatabase."""

@@ -61,7 +61,7 @@ EVIDENCE: Final = b"e"
 
 
 def _by_hash(prefix: bytes) -> Callable[[bytes], bytes]:
-    return lambda name: prefix + name
+    return prefix.__add__  # quicker than a function in Python
 
 
 def _by_number(prefix: bytes) -> Callable[[int], bytes]:

@@ -210,6 +210,8 @@ def timestamp_of(encoded_header: bytes) -> int:
 
 
 _BLOCK_ITEMS_MAX: Final = 4
+EMPTY_BODIES: Final = (rlp.encode([[], []]), rlp.encode([[], [], []]))
+"""The encoded body of a block without transactions, ommers and withdrawals: before Shanghai, and since."""
 TRANSACTIONS_MAX: Final = 2**18
 """The most transactions that the decoder accepts in a block. So many transfers would need 5,500 M gas.
 

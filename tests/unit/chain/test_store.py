@@ -9,7 +9,7 @@ from evmesh.node.chain.contents import PackedContents
 from evmesh.node.chain.store import ChainStore, CorruptDatabase
 from evmesh.node.storage import schema
 from evmesh.node.storage.database import Batch, MemoryDatabase
-from evmesh.node.types.blocks import Block
+from evmesh.node.types.blocks import Block, Withdrawal
 from evmesh.node.types.transactions import Transaction
 from tests.builders import address, advance, key, make_chain, transfer
 
@@ -55,12 +55,17 @@ async def test_a_block_that_an_earlier_version_stored_has_its_senders_recovered(
     assert len(recovered) == 2
 
 
-async def test_an_empty_block_is_read_without_looking_for_senders_or_offsets(monkeypatch):
-    database, keys = MemoryDatabase(), []
-    block, get = await advance(make_chain(database)), database.get
+@pytest.mark.parametrize("withdrawals", [None, (), (Withdrawal(1, 2, address(3), 4),)])
+def test_only_an_empty_block_is_read_from_its_header_and_body_alone(monkeypatch, withdrawals):
+    chain, database, batch, keys = make_chain(), MemoryDatabase(), Batch(), []
+    block, get = Block(chain.head, (), (), withdrawals), database.get
+    chain.store.stage_block(batch, block, ())
+    database.write(batch, durable=True)
     monkeypatch.setattr(database, "get", lambda key: keys.append(key) or get(key))
-    assert ChainStore(database).contents(block.hash).size == len(block.encode())
-    assert keys == [schema.header(block.hash), schema.body(block.hash), schema.receipts(block.hash)]
+    found = ChainStore(database).contents(block.hash)
+    assert (found.transactions, found.receipts, found.withdrawals) == ((), (), withdrawals)
+    assert found.size == len(block.encode())
+    assert (keys == [schema.header(block.hash), schema.body(block.hash)]) is (not withdrawals)
 
 
 async def test_damaged_senders_are_an_error(senders_in):
