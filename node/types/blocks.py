@@ -158,7 +158,7 @@ def _empty_fields(last: str | None) -> Mapping[str, Any]:
 
 @cache
 def _record(item_count: int) -> Record:
-    """Reads the headers that have so many RLP items. Raises RLPError."""
+    """The record for headers with this number of RLP items. Raises RLPError if no fork has that number."""
     if item_count not in HEADER_ITEM_COUNTS:
         raise rlp.RLPError(f"header: {item_count} items fit no fork")
     fields = list(HEADER_FIELDS.values())[:item_count]
@@ -186,6 +186,8 @@ def header_from_item(item: rlp.Item) -> Header:
 
 def decode_header(data: bytes) -> Header:
     """Decode one header. Raises RLPError."""
+    # The first pass counts the items, which selects the record. Compiled code then reads the bytes again, because that
+    # is quicker than converting each item in Python.
     items = rlp.as_list(rlp.decode(rlp.limited(data)), "header")
     header = _header(_record(len(items)).read(data, items))
     remember(header, "_raw", data)  # the same bytes that encode() makes, as RLP has one form
