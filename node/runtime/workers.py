@@ -6,6 +6,7 @@ import asyncio
 import atexit
 import contextlib
 import weakref
+from collections import deque
 from collections.abc import Callable
 from functools import partial
 from queue import SimpleQueue
@@ -36,6 +37,49 @@ class Workers(Protocol):
         ...
 
 
+class _Jobs:
+    """A queue that wakes one thread for each job: the one that has worked last.
+
+    Before Python 3.13, a SimpleQueue that several threads wait for wakes two, and they compete for the GIL. This class
+    has no lock, because the garbage collector may call ``put`` from anywhere.
+    """
+
+    def __init__(self) -> None:
+        self._waiting: deque[Callable[[], None] | None] = deque()
+        self._idle: list[SimpleQueue[None]] = []
+        """For each idle thread, the queue that wakes it."""
+
+    def put(self, job: Callable[[], None] | None) -> None:
+        """Add a job. None ends all threads, after the jobs before it."""
+        self._waiting.append(job)
+        self._wake_one()
+
+    def work(self) -> None:
+        """Run jobs in this thread."""
+        alarm: SimpleQueue[None] = SimpleQueue()
+        while (job := self._next(alarm)) is not None:
+            job()
+            del job  # or an idle thread would keep its last arguments and result
+        self.put(None)  # ends the next thread
+
+    def _next(self, alarm: SimpleQueue[None]) -> Callable[[], None] | None:
+        while True:
+            try:
+                return self._waiting.popleft()
+            except IndexError:
+                self._idle.append(alarm)
+            if self._waiting:  # it came before this thread was listed as idle
+                self._wake_one()
+            alarm.get()
+
+    def _wake_one(self) -> None:
+        try:
+            alarm = self._idle.pop()
+        except IndexError:  # a busy thread takes the job later
+            return
+        alarm.put(None)
+
+
 class ThreadWorkers:
     """A few threads. They keep the event loop responsive, but share the GIL, so Python code gets no faster.
 
@@ -45,7 +89,7 @@ class ThreadWorkers:
     def __init__(self, threads: int = THREADS) -> None:
         self._threads_max = threads
         self._threads: list[Thread] = []
-        self._jobs: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
+        self._jobs = _Jobs()
         self._unfinished = 0
         weakref.finalize(self, self._jobs.put, None)
         self._closed = False
@@ -60,7 +104,7 @@ class ThreadWorkers:
         if self._closed:
             raise RuntimeError("the workers are closed")
         if len(self._threads) <= self._unfinished and len(self._threads) < self._threads_max:
-            thread = Thread(target=_work, args=(self._jobs,), name=f"worker_{len(self._threads)}", daemon=True)
+            thread = Thread(target=self._jobs.work, name=f"worker_{len(self._threads)}", daemon=True)
             thread.start()
             self._threads.append(thread)
         future: asyncio.Future[T] = asyncio.get_running_loop().create_future()
@@ -96,13 +140,6 @@ class ThreadWorkers:
         self._jobs.put(None)
         for thread in self._threads:
             thread.join()
-
-
-def _work(jobs: SimpleQueue[Callable[[], None] | None]) -> None:
-    while (job := jobs.get()) is not None:
-        job()
-        del job  # or an idle thread would keep its last arguments and result
-    jobs.put(None)  # ends the next thread
 
 
 _ALL: Final[weakref.WeakSet[ThreadWorkers]] = weakref.WeakSet()

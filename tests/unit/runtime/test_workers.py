@@ -16,7 +16,7 @@ import pytest
 from evmesh.network.patience import patient
 from evmesh.node.runtime.clock import SystemClock
 from evmesh.node.runtime.runtime import system_runtime
-from evmesh.node.runtime.workers import InlineWorkers, ThreadWorkers, Workers
+from evmesh.node.runtime.workers import InlineWorkers, ThreadWorkers, Workers, _Jobs
 
 
 def add(left: int, right: int = 0) -> int:
@@ -61,6 +61,34 @@ async def test_a_thread_starts_only_if_the_others_are_busy() -> None:
     )
     assert len({thread for _, thread in met}) == 2
     workers.close()
+
+
+async def test_the_thread_that_worked_last_gets_the_next_function() -> None:
+    workers, all_three, threads = ThreadWorkers(3), threading.Barrier(3), set()
+    await asyncio.gather(*(workers.run(all_three.wait, patient(30)) for _ in range(3)))
+    for _ in range(20):
+        while len(workers._jobs._idle) < 3:  # noqa: ASYNC110 - nobody tells
+            await asyncio.sleep(0.001)
+        threads.add(await workers.run(threading.get_ident))
+    assert len(threads) == 1
+    workers.close()
+
+
+def test_a_job_that_comes_while_a_thread_becomes_idle_is_not_lost() -> None:
+    jobs, ran = _Jobs(), threading.Event()
+
+    class LateList(list):
+        def append(self, alarm):
+            if not ran.is_set():
+                jobs.put(ran.set)
+            super().append(alarm)
+
+    jobs._idle = LateList()
+    thread = threading.Thread(target=jobs.work, daemon=True)
+    thread.start()
+    assert ran.wait(patient(5))
+    jobs.put(None)
+    thread.join()
 
 
 async def test_a_function_whose_caller_is_gone_does_not_start() -> None:
