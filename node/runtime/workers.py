@@ -40,8 +40,8 @@ class Workers(Protocol):
 class _Jobs:
     """A queue that wakes one thread for each job: the one that has worked last.
 
-    Before Python 3.13, a SimpleQueue that several threads wait for wakes two, and they compete for the GIL. This class
-    has no lock, because the garbage collector may call ``put`` from anywhere.
+    If all threads shared one SimpleQueue, each job would wake two of them before Python 3.13, and they would compete
+    for the GIL. A lock could cause a deadlock here, because the garbage collector can call ``put`` in any thread.
     """
 
     def __init__(self) -> None:
@@ -50,7 +50,7 @@ class _Jobs:
         """For each idle thread, the queue that wakes it."""
 
     def put(self, job: Callable[[], None] | None) -> None:
-        """Add a job. None ends all threads, after the jobs before it."""
+        """Add a job. None tells all threads to end once they have run the earlier jobs."""
         self._waiting.append(job)
         self._wake_one()
 
@@ -68,7 +68,7 @@ class _Jobs:
                 return self._waiting.popleft()
             except IndexError:
                 self._idle.append(alarm)
-            if self._waiting:  # it came before this thread was listed as idle
+            if self._waiting:  # a job came just before this thread was listed as idle
                 self._wake_one()
             alarm.get()
 
