@@ -126,7 +126,7 @@ class PosEngine:
         if isinstance(event, Started):
             self._on_started(event)
         elif self._tree is not None:
-            if self.rules.slot_at(self._at.wall_ms) + SLOTS_AHEAD_MAX < self._tree.store.slot:
+            if self.clock.current_slot(self._at) + SLOTS_AHEAD_MAX < self._tree.store.slot:
                 self._correct_clock(self._tree)
             self._dispatch(event)
         return self._out

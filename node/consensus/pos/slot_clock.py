@@ -40,6 +40,8 @@ class SlotClock:
         self._alone = alone
         self._ahead_ms: int | None = None
         """The difference between the slots' time and the monotonic clock."""
+        self._newest_ms = 0
+        """The latest moment that was read, on the monotonic clock."""
         self._reported: dict[bytes, tuple[int, int]] = {}
         """For each peer: its slot, and when its status arrived (monotonic)."""
         self.off_ms = 0
@@ -54,7 +56,12 @@ class SlotClock:
         if change_ms > JITTER_MS and self._may_follow(at, jumps=2 * change_ms > self._rules.slot_ms):
             self._ahead_ms = ahead_ms
         self.off_ms = ahead_ms - self._ahead_ms
+        self._newest_ms = max(self._newest_ms, at.monotonic_ms)
         return Moment(at.monotonic_ms, at.monotonic_ms + self._ahead_ms)
+
+    def current_slot(self, at: Moment) -> int:
+        """The slot by now. ``at``, which ``read`` returned, can be slots older: messages wait if a node is busy."""
+        return self._rules.slot_at(at.wall_ms + self._newest_ms - at.monotonic_ms)
 
     def own_slot(self, at: Moment) -> int:
         """The slot of the wall clock, for status messages. ``at``: a moment that ``read`` returned."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from evmesh.node.consensus.engine import MessageReceived, Moment
+from evmesh.node.consensus.engine import MessageReceived, Moment, Note, PeerDown, SetTimer
 from evmesh.node.consensus.pos.slot_clock import FRESH_SLOTS, NEAR_SLOTS, SlotClock
 from tests.unit.consensus.pos.net import Net, shared_keys
 from tests.unit.consensus.pos.scenes import rules
@@ -80,3 +80,26 @@ def test_strangers_who_claim_another_time_silence_nobody_who_hears_votes() -> No
         assert node.engine.clock.is_contradicted(net.at)
         net.run(1)
     assert len(node.log) >= signed + 6, "a vote an epoch"
+
+
+def test_a_message_that_has_waited_for_slots_does_not_set_the_clock_back() -> None:
+    """Under overload, timers overtake the messages in the driver's inbox."""
+    net = Net(RULES, shared_keys(RULES, 4)).start()
+    net.run(5)
+    node, peer = net.nodes[:2]
+    waiting = MessageReceived(net.at, peer.peer, peer.engine.exchange.status())
+    net.run(4)
+    slot, exchange = node.engine.tree.store.slot, node.engine.exchange
+    for _ in range(2):
+        assert not [effect for effect in node.engine.handle(waiting) if isinstance(effect, Note | SetTimer)]
+    assert node.engine.tree.store.slot == slot
+    assert node.engine.exchange is exchange, "it knows the requests that are under way"
+
+
+def test_slots_return_with_a_clock_that_is_set_back() -> None:
+    net = Net(RULES, [RULES.validators.addresses]).start()
+    net.run(9)
+    engine = net.nodes[0].engine
+    effects = engine.handle(PeerDown(moment(net.now, -4 * SLOT_MS), bytes(32)))
+    assert Note("clock set back", {"slots": 4}, "warning") in effects
+    assert engine.tree.store.slot == RULES.slot_at(net.at.wall_ms) - 4
