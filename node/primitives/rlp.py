@@ -88,6 +88,13 @@ def encode_plainly(item: Encodable) -> bytes:
     return encode_list(parts)
 
 
+def encode_in_parts(item: Encodable) -> bytes:
+    """As ``encode_plainly``, for what is too long for the compiled ``encode``. That still encodes a list's items."""
+    if isinstance(item, tuple | list):
+        return encode_list(list(map(encode, item)))
+    return encode_plainly(item)
+
+
 def int_to_bytes(value: int) -> bytes:
     """The shortest big-endian bytes; empty for 0."""
     return value.to_bytes((value.bit_length() + 7) // 8, "big")

@@ -23,7 +23,7 @@ from evmesh.node.trie.compiled import FindValue, UpdateTrie
 from evmesh.node.types import compiled_logs, receipts
 
 ROOM_BYTES: Final = 64 * 1024
-"""A longer list of strings is written straight into its result. Python makes other longer encodings."""
+"""A longer list of strings is written straight into its result. Python joins other long lists from their items."""
 _ONE_ARGUMENT: Final = 0x08
 _SEVERAL_ARGUMENTS: Final = 0x80
 """METH_O and METH_FASTCALL"""
@@ -111,7 +111,7 @@ def functions(loaded: LoadedObject) -> ObjectFunctions:
     bloom_entries = ctypes.create_string_buffer(objects.BLOOM_ENTRIES * size_of(objects.BloomEntry))
     needed = {
         "sixty_four": 64,
-        "plain_encode": rlp.encode_plainly,
+        "plain_encode": rlp.encode_in_parts,
         "plain_decode": rlp.decode_plainly,
         "plain_root": ordered_root.root_in_python,
         "plain_bloom": receipts.bloom_in_python,

@@ -123,11 +123,20 @@ def test_depth_has_the_same_limit() -> None:
         decode(nested(5000))
 
 
-def test_long_items_are_encoded_in_python() -> None:
+def test_long_items_have_the_same_encoding(monkeypatch: pytest.MonkeyPatch) -> None:
     encode = compiled().encode
+    monkeypatch.setattr(rlp, "encode", encode)
     for size in (object_functions.ROOM_BYTES - 20, object_functions.ROOM_BYTES, 3 * object_functions.ROOM_BYTES):
         for item in (bytes(size), [b"x" * 40] * (size // 41), [2**255] * (size // 33)):
             assert encode(item) == rlp.encode_plainly(item)
+
+
+def test_the_logs_of_a_long_receipt_are_encoded_by_compiled_code(monkeypatch: pytest.MonkeyPatch) -> None:
+    receipt = (1, 2_000_000, bytes(256), (Log(bytes(20), (bytes(32),) * 3, bytes(32)),) * 1000)
+    expected = rlp.encode_plainly(receipt)
+    monkeypatch.setattr(rlp, "encode", compiled().encode)
+    monkeypatch.delattr(rlp, "encode_bytes")  # Python cannot encode the bloom filter without it
+    assert rlp.encode(receipt) == expected
 
 
 @pytest.mark.parametrize("count", [*range(1, 36), 127, 128, 129, 130, 255, 256, 257, 258, 300, 4100])
