@@ -58,7 +58,7 @@ class Candidates:
             self._by_hash.popitem(last=False)
 
     def remove(self, block_hash: bytes) -> None:
-        """Drop a candidate that is now in the database."""
+        """Drop a candidate, if it is there."""
         self._by_hash.pop(block_hash, None)
 
     def clear(self) -> None:

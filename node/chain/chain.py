@@ -167,6 +167,10 @@ class Chain:
         async with self.work:
             return await self._payloads.build(parent_hash, attributes, candidates, deadline_ms, fetch_until_ms)
 
+    def drop_payload(self, block_hash: Hash32) -> None:
+        """Forget a built block that nobody needs. Otherwise it stays in memory until its height is final."""
+        self._candidates.remove(block_hash)
+
     def forget_candidates(self) -> None:
         """Drop the blocks that were executed but not stored."""
         self._candidates.clear()

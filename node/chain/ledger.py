@@ -381,6 +381,10 @@ class Ledger:
         while len(self._possible) > STEPS_KEPT:
             del self._possible[next(iter(self._possible))]
 
+    def drop_payload(self, block_hash: Hash32) -> None:
+        """Forget a built decision."""
+        self._possible.pop(block_hash, None)
+
     async def store_block(self, block_hash: Hash32, seal: bytes) -> None:
         """Never called, because the engines of development chains have no branches."""
         raise ForkchoiceError("a ledger has no branches")

@@ -50,6 +50,10 @@ class ChainDoor(Protocol):
         """Build a block. Raises UnknownParent or InvalidBlock."""
         ...
 
+    def drop_payload(self, block_hash: Hash32) -> None:
+        """Forget a built block."""
+        ...
+
     async def forkchoice_updated(
         self, head: Hash32, safe: Hash32, finalized: Hash32, seals: Mapping[Hash32, bytes]
     ) -> None:

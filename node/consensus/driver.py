@@ -30,6 +30,7 @@ from evmesh.node.consensus.engine import (
     ConsensusMessage,
     Decide,
     Draft,
+    DropPayload,
     Effect,
     Engine,
     ExecutePayload,
@@ -359,6 +360,8 @@ class ConsensusDriver:
                 self._later(lambda: self._execute(effect))
             case BuildPayload():
                 self._later(lambda: self._build(effect))
+            case DropPayload(block_hash):
+                self._chain.drop_payload(block_hash)
             case LookAtPool(transactions_min):
                 before, self._pool_revision = self._pool_revision, self._pool.revision
                 if before == self._pool_revision and self._pool.status()[0] >= transactions_min:

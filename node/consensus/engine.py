@@ -303,6 +303,13 @@ class BuildPayload:
 
 
 @frozen
+class DropPayload:
+    """Free the memory of a built block that will not be proposed."""
+
+    block_hash: Hash32
+
+
+@frozen
 class LookAtPool:
     """Send PoolHasSettled if at least so many transactions are executable, and none has come since the last look."""
 
@@ -385,6 +392,7 @@ Effect: TypeAlias = (
     | SendDecided
     | SendStored
     | BuildPayload
+    | DropPayload
     | LookAtPool
     | ExecutePayload
     | Decide

@@ -17,6 +17,7 @@ from typing import Final
 from evmesh.node.consensus.engine import (
     BuildPayload,
     ConsensusMessage,
+    DropPayload,
     Effect,
     ExecutePayload,
     Forkchoice,
@@ -302,12 +303,10 @@ class PosEngine:
 
     def _on_built(self, event: PayloadBuilt) -> None:
         body = self._building.pop(event.request, None)
-        if body is None:
-            return
         if event.block is None:
             self._emit(Note("building failed", {"slot": event.request, "why": event.problem}, "warning"))
-        elif self.rules.slot_at(self._at.wall_ms) != body.at_slot:
-            self._emit(Note("built too late", {"slot": body.at_slot}, "warning"))
+        elif body is None or self.rules.slot_at(self._at.wall_ms) != body.at_slot:
+            self._emit(Note("built too late", {"slot": event.request}, "warning"), DropPayload(event.block.hash))
         else:
             self._built[event.block.hash] = body.at_slot
             self._emit(SignAndPublish(SignedBlock(event.block, body)))

@@ -5,6 +5,8 @@ import itertools
 from collections.abc import Collection
 from dataclasses import replace
 
+import pytest
+
 from evmesh.node.chain.candidates import CANDIDATES_MAX
 from evmesh.node.chain.chain import Chain
 from evmesh.node.consensus.bft.messages import NIL, NONE, ChainDomain, Kind, Proposal, Statement, decode
@@ -237,6 +239,28 @@ def test_a_decided_block_is_executed_again_if_later_rounds_have_displaced_it():
         await cluster.start()
         await cluster.height(3)
         cluster.assert_agreement()
+        await cluster.stop()
+
+    virtually(main())
+
+
+@pytest.mark.parametrize("late_ms", [1200, 5000])
+def test_pos_keeps_no_block_that_was_built_too_late(late_ms):
+    """Without finality they would pile up, each with its receipts and state changes."""
+    built = []
+
+    class SlowBuilder(Chain):
+        async def build_payload(self, *arguments):
+            await asyncio.sleep(late_ms / 1000)
+            built.append(await super().build_payload(*arguments))
+            return built[-1]
+
+    async def main():
+        cluster = Cluster(1, engine="pos", chain_class=SlowBuilder)
+        await cluster.start()
+        await cluster.until(lambda: len(built) > 3)
+        assert [cluster.nodes[0].chain.header_by_hash(one.block.hash) for one in built[:3]] == [None] * 3
+        assert len(cluster.nodes[0].told("built too late")) >= 3
         await cluster.stop()
 
     virtually(main())
