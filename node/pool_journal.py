@@ -16,7 +16,7 @@ checks all transactions again. An incomplete record at the end is dropped.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from evmesh.node.chain.chain import Chain
@@ -122,7 +122,7 @@ class PoolJournal:
 
     def _on_returned(self, transactions: Sequence[Transaction]) -> None:
         self._returned.update(tx.hash for tx in transactions)
-        self._write(self._encode_all(transactions))
+        self._write(b"".join(self._records(transactions)))
 
     def _write(self, records: bytes | None = None) -> None:
         """Append the records. Without records, or if the file has doubled, write it anew from the pool.
@@ -144,11 +144,11 @@ class PoolJournal:
         pool = self._pool
         self._returned = set(pool.known(self._returned))
         kept = (tx for tx in pool.transactions() if pool.is_local(tx.sender) or tx.hash in self._returned)
-        self._file.replace(self._encode_all(kept))
+        self._file.replace(self._records(kept))
         self._rewrite_at = self._file.size + max(self._file.size, GROWTH_BYTES)
 
-    def _encode_all(self, transactions: Iterable[Transaction]) -> bytes:
-        return b"".join([self._encode(tx, self._pool.is_local(tx.sender)) for tx in transactions])
+    def _records(self, transactions: Iterable[Transaction]) -> Iterator[bytes]:
+        return (self._encode(tx, self._pool.is_local(tx.sender)) for tx in transactions)
 
     def _encode(self, tx: Transaction, local: bool) -> bytes:
         sidecar = self._pool.sidecar(tx.hash) if tx.type == BLOB else None

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import random
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from evmesh.node.storage.database import Batch, DatabaseFull, MemoryDatabase
 
@@ -35,10 +35,10 @@ class SimulatedFile:
         """Add a record."""
         self._content += record
 
-    def replace(self, content: bytes) -> None:
+    def replace(self, content: bytes | Iterable[bytes]) -> None:
         """Replace the whole content."""
-        self._content = content
-        self._safe = len(content)
+        self._content = content if isinstance(content, bytes) else b"".join(content)
+        self._safe = len(self._content)
 
     def close(self) -> None:
         """Nothing to release."""

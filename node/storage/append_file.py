@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import errno
 import os
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Protocol
 
@@ -28,8 +29,11 @@ class AppendFile(Protocol):
         """Add a record. If that fails, raises OSError and adds nothing."""
         ...
 
-    def replace(self, content: bytes) -> None:
-        """Replace the whole content in one step. If that fails, raises OSError and keeps the old content."""
+    def replace(self, content: bytes | Iterable[bytes]) -> None:
+        """Replace the whole content in one step. If that fails, raises OSError and keeps the old content.
+
+        Long content can come record by record, so that it is never in memory as a whole.
+        """
         ...
 
     def close(self) -> None:
@@ -65,15 +69,20 @@ class DiskFile:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), str(self._path))
         self._size += written
 
-    def replace(self, content: bytes) -> None:
+    def replace(self, content: bytes | Iterable[bytes]) -> None:
         """Replace the whole content in one step. If that fails, raises OSError and keeps the old content."""
-        if not content:
+        records = iter([content] if isinstance(content, bytes) else content)
+        first = next(filter(None, records), None)
+        if first is None:
             os.ftruncate(self._file, 0)
             self._size = 0
             return
         fresh = self._path.with_name(self._path.name + ".new")
         try:
-            fresh.write_bytes(content)
+            with fresh.open("wb") as file:
+                file.write(first)
+                file.writelines(records)
+                size = file.tell()
             fresh.chmod(0o600)
             fresh.replace(self._path)
         except OSError:
@@ -82,7 +91,7 @@ class DiskFile:
             raise
         self.close()
         self._file = self._open()
-        self._size = len(content)
+        self._size = size
 
     def close(self) -> None:
         """Close the file. Does nothing if it is closed."""

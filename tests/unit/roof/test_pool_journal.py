@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import tracemalloc
+from pathlib import Path
+
 import pytest
 
 from evmesh.network.load.constant_blobs import constant_sidecar, hashes_of
@@ -13,6 +16,7 @@ from evmesh.node.pool_follows import follow_head
 from evmesh.node.pool_journal import PoolJournal
 from evmesh.node.primitives.scalars import GWEI
 from evmesh.node.runtime.workers import InlineWorkers
+from evmesh.node.storage.append_file import DiskFile
 from evmesh.node.txpool.pool import PoolConfig, TxPool
 from evmesh.node.types.transactions import BLOB
 from tests import builders
@@ -67,6 +71,23 @@ async def test_a_torn_end_is_dropped(torn: int) -> None:
     assert again.transactions() == [transfer(0, 0)]
     again.add(transfer(0, 1), local=True)
     assert len(await pool_after_start(chain, file)) == 2
+
+
+async def test_a_new_file_is_written_without_a_copy_of_the_pool(tmp_path: Path) -> None:
+    chain, file = make_chain(), DiskFile(tmp_path / "journal")
+    pool = TxPool(PoolConfig(), CHAIN_ID)
+    follow_head(pool, chain, NewHead(chain.head, (), ()))
+    for nonce in range(40):
+        pool.add(transfer(0, nonce, data=bytes(100_000), gas_limit=1_100_000), local=True)
+    tracemalloc.start()
+    try:
+        await PoolJournal(file, pool, chain, InlineWorkers(), builders.test_log()).restore()
+        peak = tracemalloc.get_traced_memory()[1]
+    finally:
+        tracemalloc.stop()
+        file.close()
+    assert file.size == len(file.read()) > 4_000_000
+    assert peak < 1_000_000
 
 
 async def test_the_file_is_bounded_by_what_waits(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -26,6 +26,9 @@ def test_what_is_appended_is_read(file: AppendFile) -> None:
     file.replace(b"new")
     file.append(b"er")
     assert (file.size, file.read()) == (5, b"newer")
+    for records in ([b"", b"in ", b"parts"], []):
+        file.replace(iter(records))
+        assert (file.size, file.read()) == (len(b"".join(records)), b"".join(records))
     file.close()
     file.close()
 
