@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Coroutine, Iterator, Sequence
 from typing import Any, Final, TypeVar
 
 from evmesh.node.chain.chain import Chain
@@ -216,21 +216,28 @@ class BlockLookup:
             return await self._lane.run(self._receipt, header, index)
 
     def _receipt(self, header: Header, index: int) -> Json | None:
-        found = self._receipts(header, (index,))
-        return None if found is None else found[0]
+        return self._read_receipts(header, next, (index,))
 
     async def receipts(self, header: Header, indexes: Sequence[int] | None = None) -> list[Json] | None:
         """These receipts of a block as JSON, by default all. None if the block is not stored."""
-        if are_small(header):
-            return self._receipts(header, indexes)
-        return await self._lane.run(self._receipts, header, indexes)
+        return await self.from_receipts(header, list, indexes)
 
-    def _receipts(self, header: Header, indexes: Sequence[int] | None) -> list[Json] | None:
+    async def from_receipts(
+        self, header: Header, read: Callable[[Iterator[Json]], T], indexes: Sequence[int] | None = None
+    ) -> T | None:
+        """What ``read`` makes of the same receipts. It gets one at a time, because each log takes a kilobyte."""
+        if are_small(header):
+            return self._read_receipts(header, read, indexes)
+        return await self._lane.run(self._read_receipts, header, read, indexes)
+
+    def _read_receipts(
+        self, header: Header, read: Callable[[Iterator[Json]], T], indexes: Sequence[int] | None
+    ) -> T | None:
         contents = self._chain.contents_of(header.hash)
         if contents is None:
             return None
         chosen = range(len(contents.receipts)) if indexes is None else indexes
-        return [encoding.receipt(contents, index, self.blob_base_fee) for index in chosen]
+        return read(encoding.receipt(contents, index, self.blob_base_fee) for index in chosen)
 
 
 def require_state(chain: Chain, header: Header) -> None:

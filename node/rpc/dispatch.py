@@ -20,7 +20,7 @@ from evmesh.node.chain.pinned_facts import CannotFetch
 from evmesh.node.primitives.json_rpc import INTERNAL_ERROR, INVALID_REQUEST, METHOD_NOT_FOUND, PARSE_ERROR
 from evmesh.node.primitives.kept_errors import without_frames
 from evmesh.node.rpc.backend import RpcLimits
-from evmesh.node.rpc.errors import RESPONSE_TOO_LARGE, TIMED_OUT, RpcError, refused
+from evmesh.node.rpc.errors import TIMED_OUT, RpcError, refused, response_too_large
 from evmesh.node.rpc.methods import Method
 from evmesh.node.rpc.work_lane import Deadline, WorkLane
 from evmesh.node.runtime.clock import Clock
@@ -173,7 +173,7 @@ class Dispatcher:
             await asyncio.sleep(0)
         answer: bytes | NotHere
         if batch.size > self._limits.batch_response_bytes_max:
-            answer = self._refuse(request, RpcError(RESPONSE_TOO_LARGE, "response too large"))
+            answer = self._refuse(request, response_too_large())
         elif batch.deadline.passed():
             answer = self._refuse(request, RpcError(TIMED_OUT, "request timed out"))
         else:
@@ -327,7 +327,7 @@ class Dispatcher:
         response = {"jsonrpc": "2.0", "id": orjson.Fragment(request_id or b"null"), "result": value}
         encoded = orjson.dumps(response, _reject_value)
         if len(encoded) > self._limits.response_bytes_max:
-            raise RpcError(RESPONSE_TOO_LARGE, "response too large")
+            raise response_too_large()
         return encoded
 
 

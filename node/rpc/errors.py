@@ -51,6 +51,11 @@ def refused(message: str) -> RpcError:
     return RpcError(SERVER_ERROR, message)
 
 
+def response_too_large() -> RpcError:
+    """The error for a response above the node's limit, as in geth."""
+    return RpcError(RESPONSE_TOO_LARGE, "response too large")
+
+
 def execution_reverted(output: bytes) -> RpcError:
     """The error for a revert: the reason in the message if the output contains one, and the output in ``data``."""
     reason = revert_reason(output)

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Coroutine
+import io
+from collections.abc import Coroutine, Iterable
+from functools import partial
 from typing import Any, Final
+
+import orjson
 
 from evmesh.node.chain.contents import Contents
 from evmesh.node.consensus.summary import summary_of
@@ -11,6 +15,7 @@ from evmesh.node.primitives.hexadecimal import to_data, to_quantity
 from evmesh.node.rpc import encoding
 from evmesh.node.rpc.api import Api
 from evmesh.node.rpc.block_lookup import INLINE_TRANSACTIONS_MAX
+from evmesh.node.rpc.errors import response_too_large
 from evmesh.node.rpc.methods import Json, block_method, method
 from evmesh.node.rpc.parameters import BlockId, BlockNumber, Tag
 from evmesh.node.types.access_lists import decode_access_list
@@ -110,9 +115,20 @@ def uncle(api: Api, block: BlockNumber, index: int) -> Json | None:
 
 
 @method("eth_getBlockReceipts")
-async def get_block_receipts(api: Api, block: BlockId) -> list[Json] | None:
+async def get_block_receipts(api: Api, block: BlockId) -> list[orjson.Fragment] | None:
     """All receipts of a block; null if there is no such block."""
     if block is Tag.PENDING:
         return []
     header = api.blocks.find(block)
-    return None if header is None else await api.blocks.receipts(header)
+    as_text = partial(_as_text, api.backend.limits.response_bytes_max)
+    return None if header is None else await api.blocks.from_receipts(header, as_text)
+
+
+def _as_text(bytes_max: int, receipts: Iterable[Json]) -> list[orjson.Fragment]:
+    """A list whose one item is the JSON text of all receipts. Raises RpcError as soon as that is too long."""
+    text = io.BytesIO()  # not a list of texts: orjson reserves three times their size
+    for receipt in receipts:
+        text.writelines((b"," if text.tell() else b"", orjson.dumps(receipt)))
+        if text.tell() > bytes_max:
+            raise response_too_large()
+    return [orjson.Fragment(text.getvalue())] if text.tell() else []

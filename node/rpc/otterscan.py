@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Final, TypeVar
 
 from evmesh.node.chain.contents import Contents
@@ -106,13 +106,16 @@ def _described(block: Contents) -> Json:
 async def get_block_details(api: Api, block: Amount | None = None) -> Json:
     """A block without its transactions, but with their total fees."""
     found = api.blocks.mined(Tag.LATEST if block is None else block)
-    receipts = await api.blocks.receipts(found.header) or []
-    fees = sum(int(receipt["gasUsed"], 16) * int(receipt["effectiveGasPrice"], 16) for receipt in receipts)
+    fees = await api.blocks.from_receipts(found.header, _total_fees) or 0
     return {
         "block": _described(Contents(found)),
         "issuance": {"blockReward": "0x0", "uncleReward": "0x0", "issuance": "0x0"},
         "totalFees": to_quantity(fees),
     }
+
+
+def _total_fees(receipts: Iterable[Json]) -> int:
+    return sum(int(receipt["gasUsed"], 16) * int(receipt["effectiveGasPrice"], 16) for receipt in receipts)
 
 
 @method("ots_getBlockTransactions")
