@@ -88,6 +88,7 @@ class DrivenChain:
         pool.on_added.append(lambda tx, local: self._on_transaction(tx))
         # what consensus reads is the same as without another program
         self.store_block = chain.store_block
+        self.drop_payload = chain.drop_payload
         self.above_finalized = chain.above_finalized
         self.header_by_hash = chain.header_by_hash
         self.block_to_send = chain.block_to_send

@@ -306,7 +306,9 @@ class PosEngine:
         if event.block is None:
             self._emit(Note("building failed", {"slot": event.request, "why": event.problem}, "warning"))
         elif body is None or self.rules.slot_at(self._at.wall_ms) != body.at_slot:
-            self._emit(Note("built too late", {"slot": event.request}, "warning"), DropPayload(event.block.hash))
+            self._emit(Note("built too late", {"slot": event.request}, "warning"))
+            if event.block.hash not in self._executing:  # a node with the same key may have proposed the same block
+                self._emit(DropPayload(event.block.hash))
         else:
             self._built[event.block.hash] = body.at_slot
             self._emit(SignAndPublish(SignedBlock(event.block, body)))

@@ -7,7 +7,16 @@ from dataclasses import replace
 
 import pytest
 
-from evmesh.node.consensus.engine import MessageReceived, Note, Started, TimerFired, TimerKey
+from evmesh.node.consensus.engine import (
+    DropPayload,
+    ExecutePayload,
+    MessageReceived,
+    Note,
+    PayloadBuilt,
+    Started,
+    TimerFired,
+    TimerKey,
+)
 from evmesh.node.consensus.pos.block_tree import BlockTree
 from evmesh.node.consensus.pos.core import PosEngine
 from evmesh.node.consensus.pos.messages import Attestation, Body, GetBlocksByRoot, SignedBlock, Slashing
@@ -60,6 +69,22 @@ def test_votes_do_not_wait_for_a_block_that_takes_longer_than_a_slot() -> None:
     late = [at for node in net.nodes for at in node.voted_ms]
     assert late
     assert max(late) <= 850
+
+
+@pytest.mark.parametrize("twin_was_in_time", [False, True])
+def test_a_late_block_is_dropped_unless_a_node_with_the_same_key_has_proposed_it(twin_was_in_time: bool) -> None:
+    """Then the chain finds it among the executed blocks, and must still have it when it is stored."""
+    net = net_of(nodes=1)
+    net.build_ms = 10_000
+    net.start().run(1.1)
+    engine = net.nodes[0].engine
+    body = engine._building[1]
+    block = block_of(net.rules, GENESIS.header, body, b"")
+    if twin_was_in_time:
+        proposal = signed(SignedBlock(block, body), net.rules)
+        assert ExecutePayload(block) in engine.handle(MessageReceived(net.at, bytes(32), proposal))
+    net.run(1)
+    assert (DropPayload(block.hash) in engine.handle(PayloadBuilt(net.at, 1, block))) != twin_was_in_time
 
 
 def test_finality_takes_less_than_eight_seconds_at_two_slots_an_epoch() -> None:
