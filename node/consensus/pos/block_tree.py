@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
+from typing import Final
 
 from evmesh.node.consensus.pos.checkpoints import Checkpoint, Finality, first_slot
 from evmesh.node.consensus.pos.committees import Duties
@@ -15,6 +16,9 @@ from evmesh.node.consensus.pos.state import ChainState, Transition
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.types.blocks import Header
+
+CAUTIOUS_BYTES_MAX: Final = 2 * 1024 * 1024
+"""Of a block's transactions after a missed slot. 200 M gas of transfers have half as many."""
 
 
 @frozen
@@ -85,6 +89,15 @@ class BlockTree:
         head = self.store.head()
         own_blocks = 1 + self.store.ancestry.depth(head) + self._abandoned_blocks
         return parent == head or len(self.blocks) - own_blocks < side_blocks_max
+
+    def block_bytes_max(self, parent: TreeBlock, slot: int) -> int | None:
+        """The size limit for a new block's transactions. None if its chain has missed no slot since the final block.
+
+        A slot may have been missed for a large block: the time limit does not cover hashing, sending and storing.
+        """
+        final = self.finalized()
+        missed = (slot - 1 - final.state.slot) - (parent.header.number - final.header.number)
+        return CAUTIOUS_BYTES_MAX if missed else None
 
     def state_at(self, root: bytes, slot: int) -> ChainState:
         """The state after a block, advanced to a later slot."""

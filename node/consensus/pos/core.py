@@ -298,6 +298,7 @@ class PosEngine:
                 body.root,
                 self.rules.slot_ms // BUILD_SHARE,
                 slot_number=slot,
+                bytes_max=self.tree.block_bytes_max(head, slot),
             )
         )
 

@@ -119,6 +119,7 @@ class Node:
                 for block_hash in hashes:
                     net.send(self, peer, decode_seal(*self.stored[block_hash])[0])
             case BuildPayload():
+                net.bytes_max[effect.request] = effect.bytes_max
                 body = self.engine._building[effect.request]
                 block = block_of(net.rules, self.stored[effect.parent_hash][0].header, body, self.net.extra(self))
                 assert (block.header.timestamp, block.header.number) == (effect.timestamp, effect.number)
@@ -188,6 +189,8 @@ class Net:
         self.rules = rules
         self.now = 0
         self.build_ms = self.execute_ms = WORK_MS
+        self.bytes_max: dict[int, int | None] = {}
+        """The size limit that the proposer of each slot has set."""
         self._heap: list[tuple[int, int, Node, int, object]] = []
         self._count = 0
         self.cut: Callable[[Node, Node], bool] = lambda one, other: False

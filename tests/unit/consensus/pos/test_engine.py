@@ -17,7 +17,7 @@ from evmesh.node.consensus.engine import (
     TimerFired,
     TimerKey,
 )
-from evmesh.node.consensus.pos.block_tree import BlockTree
+from evmesh.node.consensus.pos.block_tree import CAUTIOUS_BYTES_MAX, BlockTree
 from evmesh.node.consensus.pos.core import PosEngine
 from evmesh.node.consensus.pos.messages import Attestation, Body, GetBlocksByRoot, SignedBlock, Slashing
 from evmesh.node.consensus.pos.protection import SlashingProtection
@@ -85,6 +85,19 @@ def test_a_late_block_is_dropped_unless_a_node_with_the_same_key_has_proposed_it
         assert ExecutePayload(block) in engine.handle(MessageReceived(net.at, bytes(32), proposal))
     net.run(1)
     assert (DropPayload(block.hash) in engine.handle(PayloadBuilt(net.at, 1, block))) != twin_was_in_time
+
+
+def test_blocks_are_small_from_a_missed_slot_until_a_later_block_is_final() -> None:
+    net = net_of().start()
+    net.run(9.5)
+    net.build_ms = 1500
+    net.run(1)
+    net.build_ms = 15
+    net.run(15)
+    limited = [slot for slot, limit in net.bytes_max.items() if limit is not None]
+    assert limited == list(range(11, limited[-1] + 1))
+    assert 14 <= limited[-1] <= 20 < max(net.bytes_max)
+    assert net.bytes_max[11] == CAUTIOUS_BYTES_MAX
 
 
 def test_finality_takes_less_than_eight_seconds_at_two_slots_an_epoch() -> None:
