@@ -89,7 +89,7 @@ def encode_plainly(item: Encodable) -> bytes:
 
 
 def encode_in_parts(item: Encodable) -> bytes:
-    """As ``encode_plainly``, but ``encode`` gets a list's items. The compiled ``encode`` passes long lists here."""
+    """Encode a list item by item. The compiled ``encode`` calls this for whatever it cannot encode at once."""
     if isinstance(item, tuple | list):
         return encode_list(list(map(encode, item)))
     return encode_plainly(item)

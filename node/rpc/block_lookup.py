@@ -225,7 +225,7 @@ class BlockLookup:
     async def from_receipts(
         self, header: Header, read: Callable[[Iterator[Json]], T], indexes: Sequence[int] | None = None
     ) -> T | None:
-        """What ``read`` makes of the same receipts. It gets one at a time, because each log takes a kilobyte."""
+        """Pass these receipts to ``read`` and return its result. They come one by one: each log takes a kilobyte."""
         if are_small(header):
             return self._read_receipts(header, read, indexes)
         return await self._lane.run(self._read_receipts, header, read, indexes)

@@ -27,7 +27,7 @@ EMIT_1000_LOGS: Final = bytes.fromhex("6103e8 5b 33 81 5f35 6020 5f a3 6001 90 0
 
 
 class Load(NamedTuple):
-    """Each transaction has a random word as data, then zeros. Without ``code`` it sends a wei to a new account."""
+    """Transactions that call ``code``, or else send a wei to a new account. Their data is a random word, then zeros."""
 
     per_second: int
     gas: int
@@ -60,14 +60,14 @@ def _draw(load: Load, contract: Address | None) -> Draw:
     )
 
 
-def measure(started: dict[str, Any], name: str, seconds: float = SECONDS) -> dict[str, Any]:
+def measure(started: dict[str, Any], name: str) -> dict[str, Any]:
     """Send one of LOADS. ``started``: a network with the options NETWORK."""
     load, chain_id = LOADS[name], started["chain_id"]
     senders = derive_accounts(seed_of(started["mnemonic"]), SENDERS)
     clients = [NodeClient(node["url"]) for node in started["nodes"]]
     draw = _draw(load, _deploy(clients, senders[0], chain_id, load.code) if load.code else None)
     targets = [Target(node["name"], node["url"]) for node in started["nodes"]]
-    pace = Pace(load.per_second, seconds)
+    pace = Pace(load.per_second, SECONDS)
     report = asyncio.run(carry_out(targets, senders, [(name, draw)], chain_id, pace, PATIENCE_SECONDS))
     return {
         "sent": report.sent,

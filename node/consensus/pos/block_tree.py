@@ -17,8 +17,8 @@ from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.types.blocks import Header
 
-CAUTIOUS_BYTES_MAX: Final = 2 * 1024 * 1024
-"""Of a block's transactions after a missed slot. 200 M gas of transfers have half as many."""
+BYTES_MAX_AFTER_MISSED_SLOT: Final = 2 * 1024 * 1024
+"""The size limit for a block's transactions. 200 M gas of token transfers need half of it."""
 
 
 @frozen
@@ -93,11 +93,11 @@ class BlockTree:
     def block_bytes_max(self, parent: TreeBlock, slot: int) -> int | None:
         """The size limit for a new block's transactions. None if its chain has missed no slot since the final block.
 
-        A slot may have been missed for a large block: the time limit does not cover hashing, sending and storing.
+        A large block can miss its slot, because the proposer's time limit does not cover hashing, sending and storing.
         """
         final = self.finalized()
         missed = (slot - 1 - final.state.slot) - (parent.header.number - final.header.number)
-        return CAUTIOUS_BYTES_MAX if missed else None
+        return BYTES_MAX_AFTER_MISSED_SLOT if missed else None
 
     def state_at(self, root: bytes, slot: int) -> ChainState:
         """The state after a block, advanced to a later slot."""

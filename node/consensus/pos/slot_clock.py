@@ -60,7 +60,7 @@ class SlotClock:
         return Moment(at.monotonic_ms, at.monotonic_ms + self._ahead_ms)
 
     def current_slot(self, at: Moment) -> int:
-        """The slot by now. ``at``, which ``read`` returned, can be slots older: messages wait if a node is busy."""
+        """The slot of the latest input. ``at``, a moment from ``read``, can be older: on a busy node messages wait."""
         return self._rules.slot_at(at.wall_ms + self._newest_ms - at.monotonic_ms)
 
     def own_slot(self, at: Moment) -> int:

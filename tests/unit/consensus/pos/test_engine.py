@@ -17,7 +17,7 @@ from evmesh.node.consensus.engine import (
     TimerFired,
     TimerKey,
 )
-from evmesh.node.consensus.pos.block_tree import CAUTIOUS_BYTES_MAX, BlockTree
+from evmesh.node.consensus.pos.block_tree import BYTES_MAX_AFTER_MISSED_SLOT, BlockTree
 from evmesh.node.consensus.pos.core import PosEngine
 from evmesh.node.consensus.pos.messages import Attestation, Body, GetBlocksByRoot, SignedBlock, Slashing
 from evmesh.node.consensus.pos.protection import SlashingProtection
@@ -97,7 +97,7 @@ def test_blocks_are_small_from_a_missed_slot_until_a_later_block_is_final() -> N
     limited = [slot for slot, limit in net.bytes_max.items() if limit is not None]
     assert limited == list(range(11, limited[-1] + 1))
     assert 14 <= limited[-1] <= 20 < max(net.bytes_max)
-    assert net.bytes_max[11] == CAUTIOUS_BYTES_MAX
+    assert net.bytes_max[11] == BYTES_MAX_AFTER_MISSED_SLOT
 
 
 def test_finality_takes_less_than_eight_seconds_at_two_slots_an_epoch() -> None:
