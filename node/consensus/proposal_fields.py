@@ -31,12 +31,12 @@ BLOCK_PARTS_MAX: Final = 4
 _RANDAO_DOMAIN: Final = b"evmesh/prev-randao"
 
 
-def header_hash_of(block: bytes) -> Hash32:
+def header_hash_of(block: rlp.Data) -> Hash32:
     """The hash of an encoded block's header, computed without decoding the block. Raises RLPError."""
     parts = rlp.split_list(block, BLOCK_PARTS_MAX)
     if not parts or len(parts[0]) > HEADER_BYTES_MAX:
         raise rlp.RLPError("block: no header, or one that is too long")
-    return keccak256(parts[0])
+    return keccak256(bytes(parts[0]))
 
 
 def has_its_body(block: Block) -> bool:

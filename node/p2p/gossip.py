@@ -109,12 +109,13 @@ class Gossip:
         """Push a message to all peers except ``others``, which get it in parts. Publishing again pushes it again."""
         assert len(payload) <= PAYLOAD_BYTES_MAX, "payload too big"
         name = message_id(topic, payload)
-        encoded = encode(Push(topic, payload))
+        encoded = b""
         entry = self._accept(name, topic, payload)
         for node_id, peer in self._peers.items():
             if node_id in others:
                 entry.known_by[node_id] = None
             else:
+                encoded = encoded or encode(Push(topic, payload))
                 peer.outbox.put_topic(topic, encoded)
         return name
 

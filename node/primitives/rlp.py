@@ -7,10 +7,12 @@ x``. Otherwise a block or transaction could have two encodings, and so two hashe
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Final, TypeAlias
+from typing import Any, Final, TypeAlias, TypeVar
 
 Item: TypeAlias = "bytes | list[Item]"
 Encodable: TypeAlias = "bytes | bytearray | int | Sequence[Encodable]"
+Data = TypeVar("Data", bytes, memoryview)
+"""The parts of bytes are copies. Those of a memoryview are not, which is faster for a few large parts."""
 
 DEPTH_MAX: Final = 64
 """The maximum depth of nested lists. Ethereum needs at most 8; deeper input could exhaust the stack."""
@@ -90,9 +92,15 @@ def encode_plainly(item: Encodable) -> bytes:
 
 def encode_in_parts(item: Encodable) -> bytes:
     """Encode a list item by item. The compiled ``encode`` calls this for whatever it cannot encode at once."""
-    if isinstance(item, tuple | list):
-        return encode_list(list(map(encode, item)))
-    return encode_plainly(item)
+    if not isinstance(item, tuple | list):
+        return encode_plainly(item)
+    parts: list[bytes] = []
+    for child in item:
+        if type(child) is bytes and len(child) > 1:  # it may be a whole block, so it is copied only once
+            parts += (encode_length(len(child), 0x80), child)
+        else:
+            parts.append(encode(child))
+    return encode_list(parts)
 
 
 def int_to_bytes(value: int) -> bytes:
@@ -115,7 +123,7 @@ decode: Callable[[bytes], Item] = decode_plainly
 """What everybody uses. The native machine replaces both by compiled functions with the same results."""
 
 
-_split: Final[list[Callable[[bytes, int], list[bytes] | None]]] = []
+_split: Final[list[Callable[[Any, int], list[Any] | None]]] = []
 
 
 def use(
@@ -154,7 +162,7 @@ def decode_list(data: bytes) -> list[Item]:
     return item
 
 
-def decode_string(data: bytes) -> bytes:
+def decode_string(data: Data) -> Data:
     """Decode ``data``, which must be one string. Rejects a list without decoding it."""
     start, stop, is_list = payload_span(data, 0, len(data))
     if is_list or stop != len(data):
@@ -162,18 +170,18 @@ def decode_string(data: bytes) -> bytes:
     return data[start:stop]
 
 
-def split_list(data: bytes, items_max: int) -> list[bytes]:
+def split_list(data: Data, items_max: int) -> list[Data]:
     """The encoded items of a list. Fast for large lists, because it does not decode the items."""
     found = _split[0](data, items_max) if _split else None
     return split_plainly(data, items_max) if found is None else found
 
 
-def split_plainly(data: bytes, items_max: int) -> list[bytes]:
+def split_plainly(data: Data, items_max: int) -> list[Data]:
     """As ``split_list``, in Python. Raises RLPError for an invalid list or one with more items."""
     start, stop, is_list = payload_span(data, 0, len(data))
     if not is_list or stop != len(data):
         raise RLPError("expected one list")
-    items: list[bytes] = []
+    items: list[Data] = []
     while start < stop:
         if len(items) == items_max:
             raise RLPError(f"a list of more than {items_max} items")
@@ -183,7 +191,7 @@ def split_plainly(data: bytes, items_max: int) -> list[bytes]:
     return items
 
 
-def payload_span(data: bytes, offset: int, end: int) -> tuple[int, int, bool]:
+def payload_span(data: bytes | memoryview, offset: int, end: int) -> tuple[int, int, bool]:
     """The payload of the item at ``offset``: (start, end, is_list). Rejects non-canonical lengths."""
     if offset >= end:
         raise RLPError("input ends where an item should start")

@@ -47,7 +47,7 @@ def decode_claim(data: bytes) -> Claim:
     elif len(data) > MESSAGE_BYTES_MAX:
         raise MalformedMessage(f"message of {len(data)} bytes exceeds {MESSAGE_BYTES_MAX}")
     try:
-        parts = rlp.split_list(data, 7)
+        parts = rlp.split_list(memoryview(data), 7)
         tag = rlp.as_int(_small(parts[0], 8, "tag") if parts else b"", "tag", 8)
         if tag == PROPOSAL and len(parts) >= 4:
             statement = statement_from_item(_small(parts[1], STATEMENT_BYTES_MAX, "statement"))
@@ -66,13 +66,13 @@ def decode_claim(data: bytes) -> Claim:
     raise MalformedMessage(f"{len(data)} bytes are no message without a block")
 
 
-def _small(part: bytes, bytes_max: int, field: str) -> rlp.Item:
+def _small(part: memoryview, bytes_max: int, field: str) -> rlp.Item:
     if len(part) > bytes_max:
         raise rlp.RLPError(f"{field}: {len(part)} bytes, at most {bytes_max}")
-    return rlp.decode(part)
+    return rlp.decode(bytes(part))
 
 
-def _check_rest(block: bytes, block_hash: bytes, rest: list[bytes]) -> None:
+def _check_rest(block: memoryview, block_hash: bytes, rest: list[memoryview]) -> None:
     if header_hash_of(rlp.decode_string(block)) != block_hash:
         raise MalformedMessage("the header is not that of the block that was signed")
     for part in rest:

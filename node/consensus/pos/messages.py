@@ -296,26 +296,28 @@ def decode_claim(data: bytes) -> Claim:
     Also compares the hash of the block's header with the signed hash. Raises MalformedMessage.
     """
     try:
+        if len(data) > SMALL_BYTES_MAX:
+            return _claim(_parts(memoryview(data)))
         parts = _parts(data)
         return _claim(parts) if len(parts) == BLOCK_PARTS else _small(rlp.decode_list(data))
     except rlp.RLPError as error:
         raise MalformedMessage(str(error)) from error
 
 
-def _parts(data: bytes) -> list[bytes]:
+def _parts(data: rlp.Data) -> list[rlp.Data]:
     """Split the outermost list without decoding its items. A block has BLOCK_PARTS items; other messages are small."""
     if len(data) > MESSAGE_BYTES_MAX:
         raise MalformedMessage(f"message of {len(data)} bytes exceeds {MESSAGE_BYTES_MAX}")
     parts = rlp.split_list(data, PARTS_MAX)
     expect(bool(parts), "empty message")
-    is_block = rlp.as_int(rlp.decode_string(parts[0]), "tag", 8) == BLOCK
+    is_block = rlp.as_int(bytes(rlp.decode_string(parts[0])), "tag", 8) == BLOCK
     expect(is_block == (len(parts) == BLOCK_PARTS), "block: expected 7 items")
     expect(is_block or len(data) <= SMALL_BYTES_MAX, f"{len(data)} bytes are no message without a block")
     return parts
 
 
-def _claim(parts: list[bytes]) -> SignedHeader:
-    header = _signed_header([rlp.decode_string(part) for part in parts[1:5]])
+def _claim(parts: list[rlp.Data]) -> SignedHeader:
+    header = _signed_header([bytes(rlp.decode_string(part)) for part in parts[1:5]])
     expect(header_hash_of(rlp.decode_string(parts[6])) == header.block_hash, "block: it is not what was signed")
     return header
 

@@ -27,6 +27,8 @@ from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.scalars import Address, Hash32
 from tests.bft_bench import Bench
+from tests.builders import transfer
+from tests.peak_memory import peak_bytes
 
 BENCH = Bench()
 BLOCK = BENCH.block(b"b")
@@ -226,3 +228,9 @@ def test_questions_and_answers_after_a_lost_disk_read_back():
 
 
 CHANGES = ({}, {"asker": Address(b"\x03" * 20)}, {"number": 1}, {"height": 1}, {"heard": False})
+
+
+def test_a_claim_is_read_without_copying_the_block():
+    block = replace(BLOCK, transactions=(transfer(0, 0, data=bytes(1_000_000)),))
+    for message in (BENCH.proposal(0, block), BENCH.decided(0, block)):
+        assert peak_bytes(decode_claim, message.encode()) < 100_000

@@ -12,6 +12,7 @@ from evmesh.node.p2p import gossip
 from evmesh.node.p2p.identity import NodeId
 from evmesh.node.p2p.scoring import ScoreRules
 from evmesh.node.p2p.verdict import ACCEPT, IGNORE, REJECT, Verdict
+from tests.peak_memory import peak_bytes
 
 
 def connect(world: Any, *links: str) -> None:
@@ -251,3 +252,9 @@ def test_a_quiet_node_seldom_wakes_for_its_stored_messages_and_still_drops_them(
     assert node._stored_bytes == 0
     world.wait(60_000)
     assert len(looks) <= 2 * 3, "for each message: when it comes, is announced, and expires"
+
+
+def test_a_message_that_all_peers_get_in_parts_is_not_copied(world: Any) -> None:
+    connect(world, "ab")
+    switch, payload = world.members["a"].switch, bytes(1_000_000)
+    assert peak_bytes(switch.gossip.publish, "t", payload, switch.peer_ids()) < 100_000

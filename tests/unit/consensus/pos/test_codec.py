@@ -19,6 +19,8 @@ from evmesh.node.crypto import secp256k1
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.primitives.scalars import ZERO_HASH
 from evmesh.node.types.blocks import Block
+from tests.builders import transfer
+from tests.peak_memory import peak_bytes
 from tests.unit.consensus.pos.scenes import GENESIS, GENESIS_MS, block_of, header
 
 KEYS = [Secp256k1Key(keccak256(bytes([number]))) for number in range(3)]
@@ -101,3 +103,11 @@ def test_rules_refuse_what_makes_no_chain() -> None:
     with pytest.raises(ValueError, match="slotMs 10"):
         replace(RULES, slot_ms=10)
     assert (RULES.slot_at(GENESIS_MS - 5), RULES.slot_at(GENESIS_MS + 2999), RULES.timestamp(3)) == (0, 2, 1_000_003)
+
+
+def test_a_claim_is_read_without_copying_the_block() -> None:
+    small = block()
+    large = replace(small, block=replace(small.block, transactions=(transfer(0, 0, data=bytes(1_000_000)),)))
+    codec, data = PosCodec(RULES), large.encode()
+    assert codec.claim(data) == small.header
+    assert peak_bytes(codec.claim, data) < 100_000

@@ -23,6 +23,7 @@ from evmesh.node.types import transactions
 from evmesh.node.types.invalid import InvalidTransaction
 from evmesh.node.types.receipts import Log, bloom_in_python
 from evmesh.node.types.transactions import Transaction
+from tests.peak_memory import peak_bytes
 from tests.unit.evm.native.compiling import needs_llvm
 
 pytestmark = [needs_llvm, pytest.mark.skipif(not object_functions.layout_is_known(), reason="another kind of Python")]
@@ -135,8 +136,15 @@ def test_the_logs_of_a_long_receipt_are_encoded_by_compiled_code(monkeypatch: py
     receipt = (1, 2_000_000, bytes(256), (Log(bytes(20), (bytes(32),) * 3, bytes(32)),) * 1000)
     expected = rlp.encode_plainly(receipt)
     monkeypatch.setattr(rlp, "encode", compiled().encode)
-    monkeypatch.delattr(rlp, "encode_bytes")  # Python cannot encode the bloom filter without it
+    monkeypatch.delattr(rlp, "encode_int")  # Python cannot encode the gas without it
     assert rlp.encode(receipt) == expected
+
+
+def test_a_long_string_in_a_message_is_copied_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    message = (2, b"", b"\x01", b"\x80", b"ab", bytes(56), bytes(1_000_000), ())
+    monkeypatch.setattr(rlp, "encode", compiled().encode)
+    assert rlp.encode(message) == rlp.encode_plainly(message)
+    assert peak_bytes(rlp.encode, message) < 1_100_000
 
 
 @pytest.mark.parametrize("count", [*range(1, 36), 127, 128, 129, 130, 255, 256, 257, 258, 300, 4100])
