@@ -1,4 +1,4 @@
-"""keccak256, from tiny-keccak or pycryptodome, and RIPEMD-160."""
+"""keccak256, from the native machine, tiny-keccak or pycryptodome, and RIPEMD-160."""
 
 from __future__ import annotations
 
@@ -15,23 +15,33 @@ try:
     import tiny_keccak
 
     BACKEND: Final[str] = "tiny-keccak"
-    _fast = cast("Callable[[bytes], Hash32]", tiny_keccak.keccak256)  # calling NewType takes a tenth of the time
-
-    def keccak256(data: bytes) -> Hash32:
-        """Keccak-256 as in Ethereum (before the SHA-3 padding change)."""
-        try:
-            return _fast(data)
-        except TypeError:  # tiny_keccak accepts only bytes
-            return _fast(bytes(memoryview(data)))
+    # a cast, because calling NewType takes a tenth of the time
+    keccak_by_library = cast("Callable[[bytes], Hash32]", tiny_keccak.keccak256)
 
 except ImportError:  # pragma: no cover - only without a wheel for the platform
     from Crypto.Hash import keccak as _keccak
 
     BACKEND = "pycryptodome"  # type: ignore[misc]
 
-    def keccak256(data: bytes) -> Hash32:
-        """Keccak-256 as in Ethereum (before the SHA-3 padding change)."""
+    def keccak_by_library(data: bytes, /) -> Hash32:
+        """As ``keccak256``, without compiled code of evmesh."""
         return Hash32(_keccak.new(digest_bits=256).update(data).digest())
+
+
+_function: Final = [keccak_by_library]
+
+
+def keccak256(data: bytes) -> Hash32:
+    """Keccak-256 as in Ethereum (before the SHA-3 padding change)."""
+    try:
+        return _function[0](data)
+    except TypeError:  # tiny_keccak accepts only bytes
+        return _function[0](bytes(memoryview(data)))
+
+
+def use(function: Callable[[bytes], Hash32]) -> None:
+    """Replace ``keccak_by_library`` by a compiled function with the same results."""
+    _function[0] = function
 
 
 EMPTY_KECCAK: Final = keccak256(b"")

@@ -29,6 +29,7 @@ EXPORTS: Final = {
     "recover_sender": "runtime.signers",
     "find_jumps": "runtime.world",
     "keccak256": "runtime.keccak",
+    "hash_bytes": "runtime.digests",
     "blake2f": "runtime.blake2f",
     "find_value": "runtime.trie_nodes",
     "update_trie": "runtime.trie_updates",

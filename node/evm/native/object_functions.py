@@ -1,4 +1,4 @@
-"""Compiled functions that read and make objects of Python: for RLP, tries, transactions, logs and signers.
+"""Compiled functions that read and make objects of Python: for RLP, hashes, tries, transactions, logs and signers.
 
 The interpreter calls them as it calls its own functions in C, which takes a tenth of the time of a call by ctypes.
 """
@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from evmesh.node.crypto import secp256k1
+from evmesh.node.crypto import hashes, secp256k1
 from evmesh.node.evm.native.compiler.types import layout, size_of
 from evmesh.node.evm.native.object_file import LoadedObject
 from evmesh.node.evm.native.runtime import objects
@@ -103,6 +103,7 @@ class ObjectFunctions(NamedTuple):
     recover_sender: Callable[[bytes], Address | None]
     run_order: RunOrder
     search_logs: compiled_logs.SearchLogs
+    hash_bytes: Callable[[bytes], Hash32]
 
 
 def functions(loaded: LoadedObject) -> ObjectFunctions:
@@ -115,6 +116,7 @@ def functions(loaded: LoadedObject) -> ObjectFunctions:
         "plain_decode": rlp.decode_plainly,
         "plain_root": ordered_root.root_in_python,
         "plain_bloom": receipts.bloom_in_python,
+        "plain_hash": hashes.keccak_by_library,
         "log_type": receipts.Log,
         "new_log": partial(tuple.__new__, receipts.Log),
         "none": None,
@@ -140,6 +142,7 @@ def functions(loaded: LoadedObject) -> ObjectFunctions:
         _function(loaded, "recover_sender", state, _ONE_ARGUMENT),
         _function(loaded, "run_order", state, _SEVERAL_ARGUMENTS),
         _function(loaded, "search_logs", state, _SEVERAL_ARGUMENTS),
+        _function(loaded, "hash_bytes", state, _ONE_ARGUMENT),
     )
 
 

@@ -7,7 +7,7 @@ import ctypes
 import functools
 import importlib
 
-from evmesh.node.crypto import blake2f, bn254, secp256k1
+from evmesh.node.crypto import blake2f, bn254, hashes, secp256k1
 from evmesh.node.evm.native import object_file, object_functions
 from evmesh.node.evm.native.object_file import LoadedObject, NativeUnavailable
 from evmesh.node.primitives import records, rlp
@@ -23,6 +23,7 @@ def hand_over(loaded: LoadedObject) -> None:
         bn254.use(lambda: _compiled_bn254(loaded))
         if object_functions.layout_is_known():
             functions = object_functions.functions(loaded)
+            hashes.use(functions.hash_bytes)
             rlp.use(functions.encode, functions.decode, functions.split)
             ordered_root.use(functions.list_root)
             records.use(functions.read_record)

@@ -88,6 +88,7 @@ def _reads_objects(loaded: object_file.LoadedObject) -> bool:
     digest = key = keccak256(CODE)
     return (
         decoded == [(2**70).to_bytes(9, "big"), items]
+        and functions.hash_bytes(CODE * 20) == keccak256(CODE * 20)
         and functions.list_root(items) == root_in_python(items)
         and functions.recover_signer(digest, *secp256k1.sign(digest, key)) == secp256k1.address_of_private_key(key)
     )

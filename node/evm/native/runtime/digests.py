@@ -1,12 +1,14 @@
-"""keccak256 of memory, with a cache for inputs of 64 bytes, because contracts hash the same mapping keys repeatedly.
+"""keccak256 of a contract's memory, and of bytes objects.
 
-Each input has only one possible place in the cache. A cached hash takes a twentieth of the time.
+Contracts hash the same mapping keys repeatedly, so there is a cache for their inputs of 64 bytes. Each input has only
+one possible place in it. A cached hash takes a twentieth of the time.
 """
 
 from __future__ import annotations
 
 from evmesh.node.evm.native.compiler.intrinsics import (
     apart,
+    ask,
     inline,
     likely,
     load64,
@@ -18,6 +20,7 @@ from evmesh.node.evm.native.compiler.intrinsics import (
 )
 from evmesh.node.evm.native.compiler.types import ptr, u64, u256
 from evmesh.node.evm.native.runtime.keccak import keccak256
+from evmesh.node.evm.native.runtime.objects import BYTES, COUNT, TYPE, Python, in_python
 from evmesh.node.evm.native.runtime.records import DIGEST_BYTES, DIGESTS, Run
 from evmesh.node.evm.native.runtime.world import mixed
 
@@ -53,3 +56,13 @@ def hash_of_memory(run: Run, data: ptr, size: u64) -> u256:
     if size == 64:
         return hash_of_pair(run, data)
     return hash_of(data, size)
+
+
+def hash_bytes(state: ptr, data: ptr) -> ptr:
+    """keccak256 of a bytes object, as bytes. Leaves other objects to Python."""
+    python = Python(state + BYTES)
+    if load64(data, TYPE) != python.bytes_type:
+        return in_python(python, python.plain_hash, data)
+    digest: ptr = scratch(32)
+    keccak256(data + BYTES, load64(data, COUNT), digest)
+    return ptr(ask(python.new_bytes, digest, 32))

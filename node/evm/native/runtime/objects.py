@@ -50,6 +50,7 @@ class Python(Struct):
     plain_decode: ptr
     plain_root: ptr
     plain_bloom: ptr
+    plain_hash: ptr
     new_log: ptr
     """Makes a Log of a tuple."""
     none: ptr

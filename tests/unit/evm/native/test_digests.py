@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from evmesh.node.crypto.hashes import keccak256
+from evmesh.node.crypto.hashes import keccak_by_library
 from evmesh.node.evm.native.arena import get
 from evmesh.node.evm.native.machine import NativeMachine, load_machine
 from evmesh.node.evm.native.runtime.records import DIGEST_BYTES, DIGESTS, Run
@@ -33,13 +33,13 @@ def hashes(machine: NativeMachine, rows: list[bytes]) -> list[bytes]:
 def test_every_size_around_the_one_that_is_remembered(native_machine: NativeMachine) -> None:
     fresh = load_machine()
     rows = [bytes(64), bytes(63), bytes(65), b"\1" * 64, bytes(64), bytes(32) + b"\2" * 32, b"\2" * 32 + bytes(32)]
-    assert hashes(fresh, rows) == [keccak256(row) for row in rows]
+    assert hashes(fresh, rows) == [keccak_by_library(row) for row in rows]
 
 
 def test_keys_that_share_a_place_push_each_other_out(native_machine: NativeMachine) -> None:
     fresh = load_machine()
     rows = [key.to_bytes(32, "big") + slot.to_bytes(32, "big") for key in range(400) for slot in (0, 1, 2**255)]
-    assert hashes(fresh, rows + rows[::-1]) == [keccak256(row) for row in rows + rows[::-1]]
+    assert hashes(fresh, rows + rows[::-1]) == [keccak_by_library(row) for row in rows + rows[::-1]]
 
 
 def test_small_keys_have_places_of_their_own(native_machine: NativeMachine) -> None:

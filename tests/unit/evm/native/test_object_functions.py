@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 
 from evmesh.node.crypto import secp256k1
+from evmesh.node.crypto.hashes import keccak_by_library
 from evmesh.node.evm.native import object_file, object_functions
 from evmesh.node.evm.native.runtime import objects
 from evmesh.node.primitives import rlp
@@ -335,3 +336,15 @@ def python_calls(function: Callable[[Any], object], given: object) -> int:
     finally:
         sys.setprofile(None)
     return events.count("call")
+
+
+def test_hashes_are_those_of_the_library() -> None:
+    chance = random.Random(9)
+    for size in (*range(300), 100_000):
+        data = chance.randbytes(size)
+        assert compiled().hash_bytes(data) == keccak_by_library(data), size
+
+
+@pytest.mark.parametrize("given", [bytearray(b"abc"), memoryview(b"abc"), type("Bytes", (bytes,), {})(b"abc"), "a", 3])
+def test_hashes_of_other_objects_are_left_to_the_library(given: object) -> None:
+    assert outcome(compiled().hash_bytes, given) == outcome(keccak_by_library, given)

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from evmesh.node.crypto.hashes import keccak256 as reference_keccak
+from evmesh.node.crypto.hashes import keccak_by_library
 from evmesh.node.evm.native.compiler.intrinsics import load256, store64, store256
 from evmesh.node.evm.native.compiler.module import compile_module
 from evmesh.node.evm.native.compiler.types import ptr, u64, u256
@@ -160,4 +160,4 @@ def test_keccak_of_every_length_around_the_blocks() -> None:
     for size in (*range(300), 1000, 4096):
         data = bytes((7 * at + size) % 256 for at in range(size))
         function(data, size, digest)
-        assert digest.raw == reference_keccak(data), size
+        assert digest.raw == keccak_by_library(data), size
