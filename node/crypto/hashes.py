@@ -15,7 +15,7 @@ try:
     import tiny_keccak
 
     BACKEND: Final[str] = "tiny-keccak"
-    # a cast, because calling NewType takes a tenth of the time
+    # not wrapped in Hash32(), because that call takes a tenth of the time
     keccak_by_library = cast("Callable[[bytes], Hash32]", tiny_keccak.keccak256)
 
 except ImportError:  # pragma: no cover - only without a wheel for the platform

@@ -12,7 +12,7 @@ from typing import Any, Final, TypeAlias, TypeVar
 Item: TypeAlias = "bytes | list[Item]"
 Encodable: TypeAlias = "bytes | bytearray | int | Sequence[Encodable]"
 Data = TypeVar("Data", bytes, memoryview)
-"""The parts of bytes are copies. Those of a memoryview are not, which is faster for a few large parts."""
+"""Splitting bytes copies the parts. Splitting a memoryview does not, so it is faster for a few large parts."""
 
 DEPTH_MAX: Final = 64
 """The maximum depth of nested lists. Ethereum needs at most 8; deeper input could exhaust the stack."""

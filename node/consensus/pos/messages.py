@@ -296,7 +296,7 @@ def decode_claim(data: bytes) -> Claim:
     Also compares the hash of the block's header with the signed hash. Raises MalformedMessage.
     """
     try:
-        if len(data) > SMALL_BYTES_MAX:
+        if len(data) > SMALL_BYTES_MAX:  # only a block can be so long, and a view does not copy it
             return _claim(_parts(memoryview(data)))
         parts = _parts(data)
         return _claim(parts) if len(parts) == BLOCK_PARTS else _small(rlp.decode_list(data))

@@ -1,7 +1,7 @@
 """keccak256 of a contract's memory, and of bytes objects.
 
-Contracts hash the same mapping keys repeatedly, so there is a cache for their inputs of 64 bytes. Each input has only
-one possible place in it. A cached hash takes a twentieth of the time.
+Contracts hash the same mapping keys repeatedly, so a cache keeps their inputs of 64 bytes. Each input has only one
+possible place in the cache. A cached hash takes a twentieth of the time.
 """
 
 from __future__ import annotations
