@@ -1,7 +1,6 @@
 """Contents that stay packed are those of the decoded block, and decode only what is read."""
 
 import gc
-import tracemalloc
 import weakref
 
 import pytest
@@ -14,6 +13,7 @@ from evmesh.node.chain.store import ChainStore
 from evmesh.node.primitives.scalars import Address
 from evmesh.node.types.receipts import encode_receipts
 from tests.builders import address, advance, genesis_json, make_chain, transfer
+from tests.peak_memory import peak_bytes
 
 LOGGER = Address(b"\xaa" * 20)
 CODE = bytes.fromhex("365f5f37" + "5f35365fa1" + "5f5fa0" + "00")
@@ -100,12 +100,7 @@ async def test_a_search_does_not_count_the_logs_of_other_receipts(both, monkeypa
 async def test_reading_a_block_makes_few_copies_of_its_body():
     block = await advance(make_chain(), *(transfer(0, n, data=bytes(30_000), gas_limit=400_000) for n in range(8)))
     body = block.encode_body()
-    tracemalloc.start()
-    try:
-        PackedContents(block.header, body, None, encode_receipts(()))
-        _, peak = tracemalloc.get_traced_memory()
-    finally:
-        tracemalloc.stop()
+    peak = peak_bytes(PackedContents, block.header, body, None, encode_receipts(()))
     assert peak < 2.5 * len(body)  # the list of transactions, and each of them
 
 
