@@ -1,7 +1,8 @@
 """forkchoice_updated: make a candidate the head in one durable write, then publish it in the feed.
 
 The write holds the state nodes, codes, blocks, receipts, seals and indexes, and the hashes of the head, safe and
-finalized block. The node reports a new head only after this write, so that a crash never loses what it reported.
+finalized block. The node reports a new head only after this write, so that a crash never loses what it reported. Most
+trie nodes of a large block are written just before it (``ChainStore.write``).
 
 Engines with branches store blocks before these are canonical (``store_block``). After a restart ``above_finalized``
 returns them. Blocks of other branches are deleted once the finalized block is SIDE_KEPT heights above them.
@@ -77,7 +78,7 @@ class Head:
         else:
             self._known(block_hash, "block to store")
         self._store.stage_seal(batch, block_hash, seal)
-        await self._runtime.workers.run(self._store.database.write, batch, durable=True)
+        await self._runtime.workers.run(self._store.write, batch)
         if candidate is not None:
             self._unfinalized.setdefault(block_hash, candidate.block.number)
             self._store.remember(candidate.block, candidate.receipts)
@@ -159,9 +160,9 @@ class Head:
             batch.merge(step.batch)
         settled = self._stage_settled(batch, finalized, on_chain, [block.hash for block in removed])
         if step is not None and len(batch.entries) <= AT_ONCE_ENTRIES_MAX:
-            self._store.database.write(batch, durable=True)
+            self._store.write(batch)
         else:
-            await self._runtime.workers.run(self._store.database.write, batch, durable=True)
+            await self._runtime.workers.run(self._store.write, batch)
 
         if step is not None:
             self._store.ground_written(head, step.ground)

@@ -1,7 +1,7 @@
 """Blocks, receipts, states and indexes in the database, and the hashes of the head, safe and finalized block (marks).
 
-``stage_*`` methods add entries to a Batch. Its owner (head.py) writes it in one database transaction, so that a crash
-never leaves half a block.
+``stage_*`` methods add entries to a Batch. Its owner (head.py) gives it to ``write``, and a crash never leaves half a
+block.
 """
 
 from __future__ import annotations
@@ -36,6 +36,8 @@ UNPACKED_TRANSACTIONS_MAX: Final = 512
 """A block up to this size is decoded as a whole. That takes a few milliseconds, and later reads are quicker."""
 EXCERPTS_IN_A_ROW_MAX: Final = 32
 """After so many excerpts of one block in a row, the client probably wants all of it. Then caching is quicker."""
+NODES_AT_ONCE_MAX: Final = 2_048
+"""Trie nodes in one database write. Each can change another page, and LMDB keeps the memory of its largest write."""
 STATE_FROM: Final = "state-from"
 BLOCKS_FROM: Final = "blocks-from"
 
@@ -370,6 +372,21 @@ class ChainStore:
     def stage_mark(self, batch: Batch, name: str, block_hash: bytes) -> None:
         """Store a block hash as "genesis", "head", "safe" or "finalized"."""
         batch.entries[schema.mark(name)] = block_hash
+
+    # --- writing ---
+
+    def write(self, batch: Batch) -> None:
+        """Write a batch durably: all of it or, after a crash or an error, only trie nodes that no block needs yet."""
+        entries = batch.entries
+        if len(entries) > NODES_AT_ONCE_MAX:
+            nodes = sorted(key for key in entries if key.startswith(schema.NODE))  # so that no page is written twice
+            batch = Batch()
+            batch.entries.update(entries)
+            for stop in range(NODES_AT_ONCE_MAX, len(nodes), NODES_AT_ONCE_MAX):
+                portion = Batch()
+                portion.entries = {key: batch.entries.pop(key) for key in nodes[stop - NODES_AT_ONCE_MAX : stop]}
+                self.database.write(portion, durable=True)
+        self.database.write(batch, durable=True)
 
     # --- opening ---
 
