@@ -162,8 +162,8 @@ class Dispatcher:
                 await self._finish_reads(batch)
             await self._answer_item(batch, position, only_reads)
         await self._finish_reads(batch)
-        answers = b",".join(filter(None, batch.answers))
-        return b"[%b]" % answers if answers else b""
+        parts = [part for answer in batch.answers if answer for part in (b",", answer)]
+        return b"".join([b"[", *parts[1:], b"]"]) if parts else b""  # one copy, because it can have many megabytes
 
     async def _answer_item(self, batch: _Batch, position: int, only_reads: bool) -> None:
         """Run an item and store its response. A read that needs a fact of the pinned block goes to ``missing``."""

@@ -13,6 +13,7 @@ from evmesh.node.rpc.dispatch import Dispatcher
 from evmesh.node.rpc.errors import RpcError
 from evmesh.node.rpc.methods import MethodTable
 from evmesh.node.telemetry.logs import Log
+from tests.peak_memory import peak_bytes
 
 
 @pytest.mark.parametrize(
@@ -168,6 +169,20 @@ async def test_response_limits(devnet: Any) -> None:
     assert ["result" in one for one in told] == [True, True, False, False, False]
     assert [one["id"] for one in told] == [0, 1, 2, 3, 4]
     assert told[4]["error"] == {"code": -32003, "message": "response too large"}
+
+
+def test_the_answers_of_a_batch_are_copied_once(devnet: Any) -> None:
+    text = "x" * 100_000
+    table = MethodTable()
+
+    @table.method("toy_long")
+    def long(api: Any) -> str:
+        return text
+
+    dispatcher = Dispatcher(None, table, clock=devnet.clock, log=devnet.backend.log)
+    one = peak_bytes(dispatcher.begin, orjson.dumps(call_of("toy_long")))  # orjson reserves more than it fills
+    batch = orjson.dumps([call_of("toy_long")] * 50)
+    assert peak_bytes(lambda: asyncio.run(dispatcher.call(batch))) < 50 * (one + 1.5 * len(text))
 
 
 async def test_a_batch_that_takes_too_long_is_cut_short(devnet: Any) -> None:
