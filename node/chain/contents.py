@@ -17,7 +17,7 @@ from evmesh.node.execution.block import block_size, item_size
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.scalars import Hash32
 from evmesh.node.types.blocks import Block, Header, split_body
-from evmesh.node.types.receipts import Receipt, decode_own_receipt, gas_and_log_count, split_own_receipts
+from evmesh.node.types.receipts import PackedReceipt, Receipt, decode_own_receipt, gas_and_log_count, split_own_receipts
 from evmesh.node.types.transaction_lists import size_of_all
 from evmesh.node.types.transactions import Transaction, encoding_in, from_block_item, restore_senders
 
@@ -32,7 +32,12 @@ T = TypeVar("T")
 def weight(transactions: Sequence[Transaction], receipts: Sequence[Receipt] = ()) -> int:
     """The size of a block in a cache, in transfers. A block with much data or many logs counts by its bytes."""
     size = 2 * size_of_all(transactions)  # a transaction has its fields and its encoding
-    size += sum([LOG_BYTES + len(log.data) for receipt in receipts for log in receipt.logs])
+    for receipt in receipts:
+        if type(receipt) is PackedReceipt:  # counted as if decoded, because each reader decodes it
+            size += LOG_BYTES * receipt.log_count + len(receipt.encode())
+        else:
+            for log in receipt.logs:
+                size += LOG_BYTES + len(log.data)
     return max(len(transactions), size // TRANSFER_BYTES)
 
 
@@ -84,7 +89,7 @@ class Contents:
         return [gas for gas, _ in pairs], list(accumulate(count for _, count in pairs))
 
     def _gas_and_log_counts(self) -> Iterable[tuple[int, int]]:
-        return ((receipt.cumulative_gas_used, len(receipt.logs)) for receipt in self.receipts)
+        return ((receipt.cumulative_gas_used, receipt.log_count) for receipt in self.receipts)
 
 
 class PackedContents(Contents):

@@ -58,7 +58,7 @@ def encode_offsets(body: bytes, encoded_receipts: bytes, receipts: Sequence[Rece
     in_body = _starts(body, rlp.payload_span(body, 0, len(body))[0])
     if len(in_body) != len(receipts) + 1:
         return b""
-    logs_before = accumulate([len(receipt.logs) for receipt in receipts], initial=0)
+    logs_before = accumulate([receipt.log_count for receipt in receipts], initial=0)
     return b"".join(map(_ROW.pack, in_body, _starts(encoded_receipts, 0), logs_before))
 
 

@@ -19,6 +19,7 @@ from evmesh.node.execution.system_calls import (
     apply_operations,
     apply_withdrawals,
     collect_requests,
+    deposit_events,
     requests_hash,
     start_of_block,
     system_call,
@@ -33,7 +34,7 @@ from evmesh.node.types.access_lists import BlockAccessList
 from evmesh.node.types.blocks import Header, Withdrawal
 from evmesh.node.types.invalid import InvalidTransaction, TransactionReason
 from evmesh.node.types.operations import ORDERS, Operation, RestoreState, SetNonce
-from evmesh.node.types.receipts import Log, Receipt, bloom_union, logs_bloom
+from evmesh.node.types.receipts import Receipt, bloom_union, logs_bloom
 from evmesh.node.types.transactions import UNSIGNED, Transaction
 
 
@@ -174,7 +175,7 @@ class BlockRun:
             self._execution_gas += block_gas[0]
             self._state_gas += block_gas[1]
         status = int(succeeded) if self._state_root is None else self._state_root()
-        self._receipts.append(Receipt(tx.type, status, self._gas_paid, logs_bloom(logs), logs))
+        self._receipts.append(Receipt(tx.type, status, self._gas_paid, logs_bloom(logs), logs).compact())
 
     def _open_tables(self, unchanged: bool = False) -> None:
         """Execute transactions on tables of the virtual machine if it has these.
@@ -241,15 +242,14 @@ class BlockRun:
             apply_withdrawals(withdrawals, self._journal)
         requests: tuple[bytes, ...] = ()
         if self._spec.requests:
-            logs: list[Log] = [log for receipt in self._receipts for log in receipt.logs]
-            requests = collect_requests(logs, self._spec, self._system_call, self._code_of)
+            requests = collect_requests(deposit_events(self._receipts), self._spec, self._system_call, self._code_of)
         self._last_tables = self._tables
         self.settle()
         return Executed(
             receipts=tuple(self._receipts),
             gas_used=self._gas_used(),
             blob_gas_used=self._blob_gas_used,
-            logs_bloom=bloom_union(receipt.bloom for receipt in self._receipts if receipt.logs),
+            logs_bloom=bloom_union(receipt.bloom for receipt in self._receipts if receipt.log_count),
             requests=requests,
             requests_hash=requests_hash(requests) if self._spec.requests else None,
             access_list=self._journal.access_list() if isinstance(self._journal, ListingJournal) else None,

@@ -22,7 +22,7 @@ from evmesh.node.state.journal import JournaledState
 from evmesh.node.types.blocks import Header, Withdrawal
 from evmesh.node.types.invalid import BlockReason, InvalidBlock
 from evmesh.node.types.operations import Operation, RestoreState, SetBalance, SetCode, SetNonce, SetStorage
-from evmesh.node.types.receipts import Log
+from evmesh.node.types.receipts import Log, Receipt
 
 SYSTEM_ADDRESS: Final = Address(bytes.fromhex("fffffffffffffffffffffffffffffffffffffffe"))
 SYSTEM_CALL_GAS: Final = 30_000_000
@@ -108,6 +108,12 @@ def apply_withdrawals(withdrawals: Iterable[Withdrawal], journal: JournaledState
     for withdrawal in withdrawals:
         journal.add_balance(withdrawal.address, withdrawal.amount_gwei * GWEI)
     journal.end_transaction()
+
+
+def deposit_events(receipts: Iterable[Receipt]) -> list[Log]:
+    """The logs that have the topic of a DepositEvent. Searching the encodings first spares decoding packed receipts."""
+    suspects = (receipt for receipt in receipts if DEPOSIT_EVENT_TOPIC in receipt.encode())
+    return [log for receipt in suspects for log in receipt.logs if DEPOSIT_EVENT_TOPIC in log.topics]
 
 
 def collect_requests(

@@ -81,7 +81,7 @@ def trace_transaction(replay: Replay, index: int, tracer: TransactionTracer) -> 
     if replay.access_list is not None:
         journal = JournaledState(OverlayView(replay.view, changes_before(replay, index)))
         run = BlockRun(replay.block.header, journal, replay.context)
-        logs = sum(len(receipt.logs) for receipt in replay.receipts[:index])
+        logs = sum(receipt.log_count for receipt in replay.receipts[:index])
         _traced(replay, run, journal, transactions[index], tracer, logs)
         return tracer.result()
     run, journal, logs = replay.run_through(transactions[:index])

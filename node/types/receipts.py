@@ -14,6 +14,8 @@ from evmesh.node.primitives.scalars import Address
 
 BLOOM_BYTES: Final = 256
 EMPTY_BLOOM: Final = b"\x00" * BLOOM_BYTES
+UNPACKED_BYTES_MAX: Final = 1_024
+"""``Receipt.compact`` packs a receipt with a longer encoding. That of a token transfer has 430 bytes."""
 
 
 class Log(NamedTuple):
@@ -91,6 +93,11 @@ class Receipt:
         """Whether the transaction succeeded. True for receipts with a state root, which do not say."""
         return self.status_or_root != 0
 
+    @property
+    def log_count(self) -> int:
+        """The number of logs."""
+        return len(self.logs)
+
     def encode(self) -> bytes:
         """The consensus encoding: RLP, with the type byte in front for typed transactions (EIP-2718)."""
         raw = self._raw
@@ -104,6 +111,64 @@ class Receipt:
     def forget_encoding(self) -> None:
         """Free the memory of the encoding, once the receipt is stored."""
         remember(self, "_raw", None)
+
+    def compact(self) -> Receipt:
+        """This receipt or, if it is large, an equal one that needs less memory."""
+        encoding = self.encode()
+        if len(encoding) <= UNPACKED_BYTES_MAX:
+            return self
+        return PackedReceipt(self.type, self.status_or_root, self.cumulative_gas_used, self.bloom, self.logs, encoding)
+
+
+class PackedReceipt(Receipt):
+    """A receipt that has its logs only in its encoding. Each use of ``logs`` decodes them.
+
+    Decoded, the logs of a full block can take 50 MB and more, and most nodes never read them.
+    """
+
+    __slots__ = ("_encoding", "_log_count")
+
+    def __init__(
+        self,
+        type: int,
+        status_or_root: int | bytes,
+        cumulative_gas_used: int,
+        bloom: bytes,
+        logs: tuple[Log, ...],
+        encoding: bytes = b"",
+    ) -> None:
+        """``encoding``: that of these fields, if the caller has it."""
+        remember(self, "type", type)
+        remember(self, "status_or_root", status_or_root)
+        remember(self, "cumulative_gas_used", cumulative_gas_used)
+        remember(self, "bloom", bloom)
+        remember(self, "_raw", None)
+        self._log_count = len(logs)
+        self._encoding = encoding or Receipt(type, status_or_root, cumulative_gas_used, bloom, logs).encode()
+
+    @property
+    def logs(self) -> tuple[Log, ...]:
+        """The logs, newly decoded."""
+        return tuple(decode_own_logs(self._encoding))
+
+    @property
+    def log_count(self) -> int:
+        """The number of logs."""
+        return self._log_count
+
+    def encode(self) -> bytes:
+        """The consensus encoding."""
+        return self._encoding
+
+    def __eq__(self, other: object) -> bool:
+        return self._encoding == other.encode() if isinstance(other, Receipt) else NotImplemented
+
+    def __hash__(self) -> int:
+        return hash(decode_own_receipt(self._encoding))
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """For ``copy`` and ``pickle``, which would try to set ``logs``."""
+        return decode_own_receipt, (self._encoding,)
 
 
 def decode_receipt(data: bytes) -> Receipt:

@@ -13,7 +13,9 @@ from evmesh.node.primitives.scalars import ETHER, GWEI, ZERO_HASH, Address
 from evmesh.node.state.genesis_state import GenesisAccount
 from evmesh.node.types.blocks import Block, Withdrawal, decode_block
 from evmesh.node.types.invalid import BlockReason, InvalidBlock, InvalidTransaction
+from evmesh.node.types.receipts import decode_receipts, encode_receipts
 from evmesh.node.types.transactions import BLOB
+from tests.peak_memory import peak_bytes
 from tests.unit.execution.world import NOBODY, SENDERS, World, contract, transaction
 
 LOGGER = contract(1)
@@ -142,3 +144,13 @@ def test_chain_of_blocks_reads_earlier_hashes() -> None:
     for nonce in range(2):
         world.extend(transaction(nonce=nonce, to=asker, gas_limit=60_000))
     assert world.view().slot(asker, 0) == int.from_bytes(genesis_hash, "big")
+
+
+def test_the_logs_of_a_block_are_not_all_decoded_at_once() -> None:
+    """Decoded, 60,000 logs a second took each node above 120 MB."""
+    emit_200 = bytes.fromhex("60c8 5b 80 80 5f 5f a2 6001 90 03 80 6002 57")  # for i in 200..1: topics i and i
+    world = World({LOGGER: GenesisAccount(nonce=1, code=emit_200)})
+    built = world.build([transaction(nonce=nonce, to=LOGGER, gas_limit=300_000) for nonce in range(20)])
+    assert [len(receipt.logs) for receipt in built.result.receipts] == [200] * 20
+    decoded = peak_bytes(lambda: [receipt.logs for receipt in decode_receipts(encode_receipts(built.result.receipts))])
+    assert peak_bytes(world.apply, built.block) < decoded / 2

@@ -82,6 +82,13 @@ def test_requests_in_order_of_type() -> None:
     assert built.block.header.requests_hash == requests_hash(built.result.requests)
 
 
+def test_deposits_among_many_logs_are_found() -> None:
+    other_logs = bytes.fromhex("5f5fa0" * 50)
+    world = World({DEPOSIT_CONTRACT: GenesisAccount(nonce=1, code=other_logs + ECHO_AS_DEPOSIT[:-1] * 2)})
+    built = world.extend(transaction(to=DEPOSIT_CONTRACT, data=DEPOSIT_EVENT, gas_limit=200_000, value=0))
+    assert built.result.requests == (b"\x00" + b"".join(FIELDS) * 2,)
+
+
 def test_withdrawal_request_of_a_transaction_reaches_the_block() -> None:
     world = World()
     built = world.extend(

@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import contextlib
+import copy
+import pickle
+from dataclasses import asdict, replace
 
 import pytest
 from hypothesis import given
@@ -14,6 +17,7 @@ from evmesh.node.primitives.scalars import Address
 from evmesh.node.types.receipts import (
     EMPTY_BLOOM,
     Log,
+    PackedReceipt,
     Receipt,
     bloom_bits,
     bloom_union,
@@ -49,6 +53,21 @@ def test_round_trip(receipt: Receipt) -> None:
 @given(st.lists(receipts, max_size=4))
 def test_storage_round_trip(several: list[Receipt]) -> None:
     assert decode_receipts(encode_receipts(several)) == tuple(several)
+
+
+@given(receipts, logs)
+def test_a_packed_receipt_behaves_like_the_plain_one(small: Receipt, log: Log) -> None:
+    assert small.compact() is small
+    plain = replace(small, logs=(*small.logs, *[log] * 40))
+    packed = plain.compact()
+    assert isinstance(packed, PackedReceipt)
+    packed.forget_encoding()
+    assert (packed.logs, packed.log_count, packed.encode()) == (plain.logs, len(plain.logs), plain.encode())
+    assert packed == plain == packed != small
+    assert hash(packed) == hash(plain)
+    assert asdict(packed)["logs"] == plain.logs
+    assert replace(packed, logs=small.logs) == small
+    assert copy.deepcopy(packed) == pickle.loads(pickle.dumps(packed)) == plain
 
 
 def test_success_is_status_one_or_a_root() -> None:
