@@ -329,10 +329,11 @@ class Chain:
     def transaction_location(self, transaction_hash: bytes) -> tuple[Hash32, int] | None:
         """(block hash, index) of a canonical transaction."""
         location = self.store.transactions.location(transaction_hash)
-        header = None if location is None else self._views.header(location[0])
-        if header is None or header.number > self.head.number:
-            return None  # it may be written already, but clients could not read its block yet
-        return location if self.store.is_canonical(header) else None  # a crash can leave an entry without its block
+        if location is not None:
+            header = self._views.header(location[0])
+            if header is not None and header.number > self.head.number:
+                return None  # already written, but not head yet: clients could not read its block
+        return location
 
     def seal_of(self, block_hash: bytes) -> bytes | None:
         """The consensus engine's proof for a block, for example a certificate of votes."""

@@ -1,8 +1,8 @@
 """forkchoice_updated: make a candidate the head in one durable write, then publish it in the feed.
 
 The write holds the state nodes, codes, blocks, receipts, seals and indexes, and the hashes of the head, safe and
-finalized block. The node reports a new head only after this write, so that a crash never loses what it reported. A
-large block writes some entries just before (``ChainStore.write``).
+finalized block. The node reports a new head only after this write, so that a crash never loses what it reported. Most
+trie nodes of a large block are written just before it (``ChainStore.write``).
 
 Engines with branches store blocks before these are canonical (``store_block``). After a restart ``above_finalized``
 returns them. Blocks of other branches are deleted once the finalized block is SIDE_KEPT heights above them.

@@ -36,8 +36,8 @@ UNPACKED_TRANSACTIONS_MAX: Final = 512
 """A block up to this size is decoded as a whole. That takes a few milliseconds, and later reads are quicker."""
 EXCERPTS_IN_A_ROW_MAX: Final = 32
 """After so many excerpts of one block in a row, the client probably wants all of it. Then caching is quicker."""
-PORTION_ENTRIES: Final = 2_048
-"""Entries with random keys in one write. Each can change another page, and LMDB keeps the memory for these pages."""
+NODES_AT_ONCE_MAX: Final = 2_048
+"""Trie nodes in one database write. Each can change another page, and LMDB keeps the memory of its largest write."""
 STATE_FROM: Final = "state-from"
 BLOCKS_FROM: Final = "blocks-from"
 
@@ -212,10 +212,6 @@ class ChainStore:
         raw = self.database.get(schema.canonical(number))
         return None if raw is None else Hash32(raw)
 
-    def is_canonical(self, header: Header) -> bool:
-        """Whether a block is canonical. During the write of a reorganisation that holds for both branches."""
-        return header.hash == self.canonical_hash(header.number) or header.hash == self.written_hash(header.number)
-
     def canonical_hashes(self, first: int, last: int) -> Iterator[tuple[int, Hash32]]:
         """Yield number and hash of the canonical blocks ``first..last``."""
         for key, block_hash in self.database.iterate(schema.CANONICAL, first.to_bytes(8, "big")):
@@ -380,20 +376,16 @@ class ChainStore:
     # --- writing ---
 
     def write(self, batch: Batch) -> None:
-        """Write a batch durably. A crash or an error leaves all of it, or only entries that no reader uses.
-
-        A large batch first writes portions of its trie nodes and new index entries. They count once their block does.
-        """
-        if len(batch) > PORTION_ENTRIES:
-            keys = [key for key in batch.entries if key.startswith(schema.NODE)] + self.transactions.early_keys(batch)
-            keys.sort()  # so that the portions change different pages
-            rest = Batch()
-            rest.merge(batch)
-            for stop in range(PORTION_ENTRIES, len(keys), PORTION_ENTRIES):
+        """Write a batch durably: all of it or, after a crash or an error, only trie nodes that no block needs yet."""
+        entries = batch.entries
+        if len(entries) > NODES_AT_ONCE_MAX:
+            nodes = sorted(key for key in entries if key.startswith(schema.NODE))  # so that no page is written twice
+            batch = Batch()
+            batch.entries.update(entries)
+            for stop in range(NODES_AT_ONCE_MAX, len(nodes), NODES_AT_ONCE_MAX):
                 portion = Batch()
-                portion.entries = {key: rest.entries.pop(key) for key in keys[stop - PORTION_ENTRIES : stop]}
+                portion.entries = {key: batch.entries.pop(key) for key in nodes[stop - NODES_AT_ONCE_MAX : stop]}
                 self.database.write(portion, durable=True)
-            batch = rest
         self.database.write(batch, durable=True)
 
     # --- opening ---

@@ -71,7 +71,7 @@ class TransactionIndex:
         self.backlog = Backlog({**self.backlog.blocks, block.hash: missing})
 
     def location(self, transaction_hash: bytes) -> Location | None:
-        """Where a transaction is. The caller checks that the block is canonical, because of ``early_keys``."""
+        """Where a canonical transaction is."""
         # The backlog first: it has what clients wait for, and a write may move an entry to the database meanwhile.
         found = self.backlog.find(transaction_hash)
         if found is not None:
@@ -99,13 +99,6 @@ class TransactionIndex:
         if waiting.keys() != before.keys():
             stage_listed(batch, waiting)
         return Backlog(waiting)
-
-    def early_keys(self, batch: Batch) -> list[bytes]:
-        """The keys of the batch's index entries that can be written before their block: those that replace nothing."""
-        if self._use_backlog:
-            return []  # ``restore`` relies on one write for each part
-        keys = sorted(key for key, value in batch.entries.items() if value and key.startswith(schema.TRANSACTION))
-        return [key for key in keys if self._database.get(key) is None]
 
 
 def stage_listed(batch: Batch, blocks: Collection[Hash32]) -> None:

@@ -24,8 +24,7 @@
 | w | sequence, 8 bytes | consensus log record |
 | e | sequence, 8 bytes | evidence against a validator |
 
-The mark "backlog" has the hashes of the canonical blocks whose transactions are not all in table t yet. After a
-crash, a development chain can have entries in table t whose block is not canonical. Readers ignore them.
+The mark "backlog" has the hashes of the canonical blocks whose transactions are not all in table t yet.
 """
 
 from __future__ import annotations

@@ -263,6 +263,61 @@ async def test_a_full_disk_changes_nothing(monkeypatch: pytest.MonkeyPatch) -> N
     assert chain.head == block.header
 
 
+class Filling(MemoryDatabase):
+    """Notes the trie nodes of each write, and is full after ``writes_left`` writes."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.nodes_written: list[list[bytes]] = []
+        self.writes_left = 1_000
+
+    def write(self, batch: Batch, durable: bool) -> None:
+        if not self.writes_left:
+            raise DatabaseFull("no space left")
+        self.writes_left -= 1
+        self.nodes_written.append([key for key in batch.entries if key.startswith(schema.NODE)])
+        super().write(batch, durable)
+
+
+async def test_many_trie_nodes_are_written_in_portions(monkeypatch: pytest.MonkeyPatch) -> None:
+    """In one write, 4,000 new storage slots took 35 MB of memory, which the database never gave back."""
+    at_once, in_portions = Filling(), Filling()
+    chain = make_chain(at_once)
+    block = await build(chain, chain.head, *(transfer(sender, 0) for sender in range(4)))
+    await finalize(chain, block)
+    monkeypatch.setattr(store, "NODES_AT_ONCE_MAX", 2)
+    chain = make_chain(in_portions)
+    in_portions.nodes_written.clear()
+    assert (await chain.new_payload(block)).valid
+    await finalize(chain, block)
+    assert len(in_portions.nodes_written) > 2
+    assert max(map(len, in_portions.nodes_written)) == 2
+    assert dict(in_portions.iterate(b"")) == dict(at_once.iterate(b""))
+
+
+@pytest.mark.parametrize("portions", [1, 2])
+async def test_a_failure_between_portions_stores_only_trie_nodes(
+    monkeypatch: pytest.MonkeyPatch, portions: int
+) -> None:
+    monkeypatch.setattr(store, "NODES_AT_ONCE_MAX", 2)
+    database = Filling()
+    chain = make_chain(database)
+    before = dict(database.iterate(b""))
+    block = await build(chain, chain.head, *(transfer(sender, 0) for sender in range(4)))
+    database.writes_left = portions
+    with pytest.raises(DatabaseFull):
+        await finalize(chain, block)
+    assert {key[:1] for key, _ in dict(database.iterate(b"")).items() - before.items()} == {schema.NODE}
+
+    database.writes_left = 1_000
+    chain = make_chain(database)
+    assert chain.head.number == 0
+    assert (await chain.new_payload(block)).valid
+    await finalize(chain, block)
+    restarted = make_chain(database)
+    assert all(restarted.view_at(block.header).account(tx.sender).nonce == 1 for tx in block.transactions)
+
+
 async def test_what_a_block_holds_is_there_when_the_block_is() -> None:
     """A client that got a receipt from a block that was written but not yet head did not get the block."""
     seen: list[tuple[bool, bool]] = []
