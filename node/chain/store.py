@@ -376,10 +376,13 @@ class ChainStore:
     # --- writing ---
 
     def write(self, batch: Batch) -> None:
-        """Write a batch durably: all of it or, after a crash or an error, only trie nodes that no block needs yet."""
+        """Write a batch durably. If it has many trie nodes, most of them go first, in portions.
+
+        A crash or an error leaves either the whole batch, or only trie nodes that no block needs yet.
+        """
         entries = batch.entries
         if len(entries) > NODES_AT_ONCE_MAX:
-            nodes = sorted(key for key in entries if key.startswith(schema.NODE))  # so that no page is written twice
+            nodes = sorted(key for key in entries if key.startswith(schema.NODE))  # sorted keys share pages
             batch = Batch()
             batch.entries.update(entries)
             for stop in range(NODES_AT_ONCE_MAX, len(nodes), NODES_AT_ONCE_MAX):

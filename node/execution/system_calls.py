@@ -111,9 +111,9 @@ def apply_withdrawals(withdrawals: Iterable[Withdrawal], journal: JournaledState
 
 
 def deposit_events(receipts: Iterable[Receipt]) -> list[Log]:
-    """The logs that have the topic of a DepositEvent. Searching the encodings first spares decoding packed receipts."""
-    suspects = (receipt for receipt in receipts if DEPOSIT_EVENT_TOPIC in receipt.encode())
-    return [log for receipt in suspects for log in receipt.logs if DEPOSIT_EVENT_TOPIC in log.topics]
+    """The logs that have the topic of a DepositEvent. Receipts without these bytes are not decoded."""
+    with_topic = (receipt for receipt in receipts if DEPOSIT_EVENT_TOPIC in receipt.encode())
+    return [log for receipt in with_topic for log in receipt.logs if DEPOSIT_EVENT_TOPIC in log.topics]
 
 
 def collect_requests(
