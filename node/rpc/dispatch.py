@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from copy import copy
 from dataclasses import dataclass, field, replace
 from types import CoroutineType
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 import orjson
 
@@ -22,6 +22,7 @@ from evmesh.node.primitives.kept_errors import without_frames
 from evmesh.node.rpc.backend import RpcLimits
 from evmesh.node.rpc.errors import TIMED_OUT, RpcError, refused, response_too_large
 from evmesh.node.rpc.methods import Method
+from evmesh.node.rpc.responses import EncodedList, Response, in_brackets, joined, size_of
 from evmesh.node.rpc.work_lane import Deadline, WorkLane
 from evmesh.node.runtime.clock import Clock
 from evmesh.node.state.pinned import NotHere
@@ -55,6 +56,8 @@ Prepare = Callable[[list[Any]], Awaitable[None] | None]
 Fetch = Callable[[NotHere], Awaitable[None]]
 """Has a fact of the pinned block fetched. Raises CannotFetch."""
 
+Success = TypeVar("Success", bound=Response)
+
 
 def _error(request_id: bytes, error: RpcError) -> bytes:
     return b'{"jsonrpc":"2.0","id":%b,"error":%b}' % (request_id, orjson.dumps(error.to_json()))
@@ -77,14 +80,14 @@ class _Batch:
     requests: list[Any]
     session: Mapping[str, Method] | None
     deadline: Deadline
-    answers: list[bytes]
+    answers: list[Response]
     size: int = 0
     attempts: int = 0
     missing: dict[int, NotHere] = field(default_factory=dict)
 
-    def put(self, position: int, answer: bytes) -> None:
+    def put(self, position: int, answer: Response) -> None:
         self.answers[position] = answer
-        self.size += len(answer)
+        self.size += size_of(answer)
 
 
 class Dispatcher:
@@ -136,11 +139,15 @@ class Dispatcher:
 
         ``session`` adds the methods of this connection (subscriptions).
         """
+        return joined(await self.respond(body, session))
+
+    async def respond(self, body: bytes, session: Mapping[str, Method] | None = None) -> Response:
+        """As ``call``, but a long response may be in pieces."""
         answer = self.begin(body, session)
         return answer if isinstance(answer, bytes) else await answer
 
-    def begin(self, body: bytes, session: Mapping[str, Method] | None = None) -> bytes | Coroutine[Any, Any, bytes]:
-        """As ``call``, but returns the response directly if no method has to wait, else a coroutine for it."""
+    def begin(self, body: bytes, session: Mapping[str, Method] | None = None) -> bytes | Coroutine[Any, Any, Response]:
+        """As ``respond``, but returns the response directly if no method has to wait, else a coroutine for it."""
         try:
             request = orjson.loads(body)
         except (orjson.JSONDecodeError, RecursionError):
@@ -150,7 +157,7 @@ class Dispatcher:
             return self._batch(request, session)
         return self._single(request, session)
 
-    async def _batch(self, requests: list[Any], session: Mapping[str, Method] | None) -> bytes:
+    async def _batch(self, requests: list[Any], session: Mapping[str, Method] | None) -> Response:
         if not requests:
             return error_answer(RpcError(INVALID_REQUEST, "empty batch"))
         if len(requests) > self._limits.batch_items_max:
@@ -162,8 +169,8 @@ class Dispatcher:
                 await self._finish_reads(batch)
             await self._answer_item(batch, position, only_reads)
         await self._finish_reads(batch)
-        parts = [part for answer in batch.answers if answer for part in (b",", answer)]
-        return b"".join([b"[", *parts[1:], b"]"]) if parts else b""  # one copy, because it can have many megabytes
+        answers = [answer for answer in batch.answers if answer]
+        return in_brackets(answers) if answers else b""
 
     async def _answer_item(self, batch: _Batch, position: int, only_reads: bool) -> None:
         """Run an item and store its response. A read that needs a fact of the pinned block goes to ``missing``."""
@@ -171,7 +178,7 @@ class Dispatcher:
         batch.attempts += 1
         if batch.attempts % YIELD_EVERY == 0:
             await asyncio.sleep(0)
-        answer: bytes | NotHere
+        answer: Response | NotHere
         if batch.size > self._limits.batch_response_bytes_max:
             answer = self._refuse(request, response_too_large())
         elif batch.deadline.passed():
@@ -202,10 +209,10 @@ class Dispatcher:
                     error = self._to_rpc_error(method, problem)
                     batch.put(position, self._answer(_id_of(request), method.name, now_ms, error))
 
-    async def _await_then_pause(self, response: Coroutine[Any, Any, bytes]) -> bytes | NotHere:
+    async def _await_then_pause(self, response: Coroutine[Any, Any, Response]) -> Response | NotHere:
         """Wait for a batch item. If other requests came meanwhile, pause as long as the item took, to let them run."""
         requests_before, began_ms = self._requests, self._clock.monotonic_ms()
-        outcome: bytes | NotHere
+        outcome: Response | NotHere
         try:
             outcome = await response
         except NotHere as missing:
@@ -223,7 +230,7 @@ class Dispatcher:
 
     def _single(
         self, request: Any, session: Mapping[str, Method] | None, fetches: bool = True
-    ) -> bytes | Coroutine[Any, Any, bytes]:
+    ) -> bytes | Coroutine[Any, Any, Response]:
         """The response to one request. Without ``fetches`` it raises NotHere instead of waiting for a fact."""
         request_id = _id_of(request)
         name = request.get("method") if isinstance(request, dict) else None
@@ -247,7 +254,7 @@ class Dispatcher:
             value = method.function(self._api, *arguments) if prepared is None else None
             if prepared is not None or type(value) is CoroutineType:
                 return self._answer_async(request_id, method, arguments, prepared, value, started_ms, fetches)
-            return self._answer(request_id, name, started_ms, self._success(request_id, value))
+            return self._answer(request_id, name, started_ms, joined(self._success(request_id, value)))
         except NotHere as missing:
             if not fetches:
                 raise
@@ -265,7 +272,7 @@ class Dispatcher:
         value: Any,
         started_ms: int,
         fetches: bool,
-    ) -> bytes:
+    ) -> Response:
         """Answer a request whose method is a coroutine (``value``) or must wait for ``prepared`` before it runs."""
         while True:
             try:
@@ -274,7 +281,7 @@ class Dispatcher:
                     value = method.function(self._api, *arguments)
                 if type(value) is CoroutineType:
                     value = await value
-                result: bytes | RpcError = self._success(request_id, value)
+                result: Response | RpcError = self._success(request_id, value)
             except NotHere as missing:
                 if not fetches:
                     raise
@@ -301,9 +308,11 @@ class Dispatcher:
         if prepared is not None:
             await prepared
 
-    def _answer(self, request_id: bytes | None, name: str, started_ms: int, result: bytes | RpcError) -> bytes:
+    def _answer(
+        self, request_id: bytes | None, name: str, started_ms: int, result: Success | RpcError
+    ) -> bytes | Success:
         """Count a request and return its response, which is empty for a notification. ``result``: see ``_success``."""
-        succeeded = isinstance(result, bytes)
+        succeeded = not isinstance(result, RpcError)
         self._observe(name, self._clock.monotonic_ms() - started_ms, succeeded)
         if request_id is None:
             return b""
@@ -322,11 +331,14 @@ class Dispatcher:
         self._log.error("rpc method failed", method=method.name, error=f"{type(error).__name__}: {error}")
         return RpcError(INTERNAL_ERROR, "internal error")
 
-    def _success(self, request_id: bytes | None, value: Any) -> bytes:
+    def _success(self, request_id: bytes | None, value: Any) -> Response:
         """The whole response with this result, so that a long one is not copied. Raises RpcError if it is too large."""
-        response = {"jsonrpc": "2.0", "id": orjson.Fragment(request_id or b"null"), "result": value}
-        encoded = orjson.dumps(response, _reject_value)
-        if len(encoded) > self._limits.response_bytes_max:
+        if type(value) is EncodedList:
+            encoded = in_brackets(value, b'{"jsonrpc":"2.0","id":%b,"result":' % (request_id or b"null"), b"}")
+        else:
+            response = {"jsonrpc": "2.0", "id": orjson.Fragment(request_id or b"null"), "result": value}
+            encoded = orjson.dumps(response, _reject_value)
+        if size_of(encoded) > self._limits.response_bytes_max:
             raise response_too_large()
         return encoded
 

@@ -18,6 +18,7 @@ from evmesh.node.rpc.block_lookup import INLINE_TRANSACTIONS_MAX
 from evmesh.node.rpc.errors import response_too_large
 from evmesh.node.rpc.methods import Json, block_method, method
 from evmesh.node.rpc.parameters import BlockId, BlockNumber, Tag
+from evmesh.node.rpc.responses import EncodedList
 from evmesh.node.types.access_lists import decode_access_list
 
 _UNDECIDED: Final = dict.fromkeys(("hash", "nonce", "miner"))
@@ -115,20 +116,20 @@ def uncle(api: Api, block: BlockNumber, index: int) -> Json | None:
 
 
 @method("eth_getBlockReceipts")
-async def get_block_receipts(api: Api, block: BlockId) -> list[orjson.Fragment] | None:
+async def get_block_receipts(api: Api, block: BlockId) -> EncodedList | None:
     """All receipts of a block; null if there is no such block."""
     if block is Tag.PENDING:
-        return []
+        return EncodedList()
     header = api.blocks.find(block)
     as_text = partial(_as_text, api.backend.limits.response_bytes_max)
     return None if header is None else await api.blocks.from_receipts(header, as_text)
 
 
-def _as_text(bytes_max: int, receipts: Iterable[Json]) -> list[orjson.Fragment]:
+def _as_text(bytes_max: int, receipts: Iterable[Json]) -> EncodedList:
     """A list whose one item is the JSON text of all receipts. Raises RpcError as soon as that is too long."""
     text = io.BytesIO()  # not a list of texts: orjson reserves three times their size
     for receipt in receipts:
         text.writelines((b"," if text.tell() else b"", orjson.dumps(receipt)))
         if text.tell() > bytes_max:
             raise response_too_large()
-    return [orjson.Fragment(text.getvalue())] if text.tell() else []
+    return EncodedList([text.getvalue()] if text.tell() else [])

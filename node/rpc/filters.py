@@ -13,8 +13,6 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Final, Generic, TypeVar
 
-import orjson
-
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.feed import NewHead, News
 from evmesh.node.chain.logs import stored_block
@@ -26,8 +24,9 @@ from evmesh.node.rpc.backend import RpcLimits
 from evmesh.node.rpc.block_lookup import INLINE_TRANSACTIONS_MAX, are_small
 from evmesh.node.rpc.errors import LIMIT_EXCEEDED, RpcError, refused
 from evmesh.node.rpc.log_criteria import LogCriteria
-from evmesh.node.rpc.log_reader import LogReader, Logs
+from evmesh.node.rpc.log_reader import LogReader
 from evmesh.node.rpc.log_search import INLINE_POLL_BLOCKS_MAX
+from evmesh.node.rpc.responses import EncodedList
 from evmesh.node.rpc.work_lane import Deadline, WorkLane
 from evmesh.node.runtime.runtime import Runtime
 from evmesh.node.txpool.pool import TxPool
@@ -285,7 +284,7 @@ class Filters:
         Also returns the number of blocks that it has searched. It stops early at half of the limit for logs, bytes or
         time, because the last block can add many more.
         """
-        answer: Logs = []
+        answer = EncodedList()
         database = self._chain.store.database
         reader, count, size = LogReader(database, criteria.wanted), 0, 0
         for searched, item in enumerate(blocks, 1):
@@ -298,7 +297,7 @@ class Filters:
                 logs, data_bytes, text = reader.read(stored_block(database, item.header), removed=item.removed)
                 count, size = count + logs, size + data_bytes
                 if logs:
-                    answer.append(orjson.Fragment(text))
+                    answer.append(text)
             if 2 * count >= self._limits.logs_max or 2 * size >= self._limits.log_bytes_max or enough.passed():
                 return answer, searched
         return answer, len(blocks)

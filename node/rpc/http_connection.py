@@ -17,6 +17,7 @@ from typing import Any, Final, NamedTuple, cast
 
 from evmesh.node.rpc.dispatch import YIELD_EVERY, Dispatcher
 from evmesh.node.rpc.host_check import AccessPolicy
+from evmesh.node.rpc.responses import JOINED_BYTES_MAX, Response, pieces_of, size_of
 
 KEEPALIVE_SECONDS: Final = 75.0
 """A connection without a complete request for this time is closed, at the latest after twice the time."""
@@ -25,8 +26,6 @@ HEADS_KEPT: Final = 256
 """Size of the header cache. Clients repeat a few different headers."""
 READ_AHEAD_MAX: Final = 64 * 1024
 """Bytes that are read while a request is being answered. Beyond that the client has to wait."""
-JOINED_BYTES_MAX: Final = 256 * 1024
-"""Copying a longer response behind its headers takes more time than a second write."""
 
 _RESPONSE: Final = b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nDate: %b\r\nContent-Length: %d\r\n%b\r\n"
 _START: Final = b"POST / HTTP/1.1\r\n"
@@ -357,7 +356,7 @@ class HttpConnection(asyncio.Protocol):
         if received:
             protocol.data_received(received)
 
-    async def _send_later(self, response: Coroutine[Any, Any, bytes]) -> None:
+    async def _send_later(self, response: Coroutine[Any, Any, Response]) -> None:
         try:
             body = await response
         except BaseException:  # only cancellation: the dispatcher turns all other exceptions into responses
@@ -368,18 +367,19 @@ class HttpConnection(asyncio.Protocol):
         self._send(body)
         self._answer_requests()
 
-    def _send(self, body: bytes) -> None:
+    def _send(self, body: Response) -> None:
         self._port.leave()
         self.answered += 1
         transport = self._transport
         if transport is None:
             return
-        head = _RESPONSE % (self._port.date(), len(body), b"Connection: close\r\n" if self._closing else b"")
-        if len(body) <= JOINED_BYTES_MAX:
+        head = _RESPONSE % (self._port.date(), size_of(body), b"Connection: close\r\n" if self._closing else b"")
+        if isinstance(body, bytes) and len(body) <= JOINED_BYTES_MAX:
             transport.write(head + body)
-        else:
-            transport.write(head)
-            transport.write(body)
+        elif not transport.is_closing():  # asyncio's writelines would leave a closed socket in the event loop
+            *pieces, last = pieces_of(body)
+            transport.writelines([head, *pieces])
+            transport.write(last)  # in early releases of Python 3.12, writelines does not call pause_writing
         if self._closing:
             transport.close()
 

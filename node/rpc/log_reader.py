@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import sys
 from functools import cached_property
-from typing import TypeAlias
 
 import orjson
 
@@ -16,9 +15,6 @@ from evmesh.node.rpc import encoding
 from evmesh.node.storage.database import Database
 from evmesh.node.types import compiled_logs
 from evmesh.node.types.compiled_logs import LogsAsText
-
-Logs: TypeAlias = list[orjson.Fragment]
-"""Each item is the text of all logs that were found in one block. As JSON, this is one list of logs."""
 
 
 class LogReader:

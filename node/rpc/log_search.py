@@ -6,8 +6,6 @@ from collections.abc import Coroutine, Iterable, Iterator
 from operator import attrgetter
 from typing import Any, Final, TypeAlias
 
-import orjson
-
 from evmesh.node.chain.blooms import BlockSummary
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.logs import LogFilter, stored_blocks
@@ -15,8 +13,9 @@ from evmesh.node.rpc.backend import RpcLimits
 from evmesh.node.rpc.block_lookup import BlockLookup
 from evmesh.node.rpc.errors import LIMIT_EXCEEDED, RpcError, invalid_params, refused
 from evmesh.node.rpc.log_criteria import LogCriteria
-from evmesh.node.rpc.log_reader import LogReader, Logs
+from evmesh.node.rpc.log_reader import LogReader
 from evmesh.node.rpc.parameters import BlockNumber, Tag
+from evmesh.node.rpc.responses import EncodedList
 from evmesh.node.rpc.work_lane import Deadline, WorkLane
 from evmesh.node.storage import schema
 from evmesh.node.types.blocks import Header
@@ -28,7 +27,7 @@ SORTED_BLOCKS: Final = 16_384
 """A search reads so many blocks in any order. Their summaries take 3 MB."""
 
 Sections: TypeAlias = Iterable[Iterable[Header | BlockSummary]]
-Answer: TypeAlias = Logs | Coroutine[Any, Any, Logs]
+Answer: TypeAlias = EncodedList | Coroutine[Any, Any, EncodedList]
 
 
 class LogSearch:
@@ -57,7 +56,7 @@ class LogSearch:
         if self._on_demand:
             last = min(last, chain.head.number)
             if first > last:
-                return []
+                return EncodedList()
         self._check_range(first, last)
         if last - first < INLINE_POLL_BLOCKS_MAX:
             return self._in_few(filter(None, map(chain.header_by_number, range(first, last + 1))), wanted)
@@ -83,19 +82,19 @@ class LogSearch:
         """Search a few blocks. If their headers show that they have no logs, this needs no worker."""
         with_logs = [header for header in headers if header.logs_bloom != EMPTY_BLOOM]
         blocks = filter(wanted.may_be_in, with_logs)  # lazy, so that the worker tests the bloom filters
-        return self._in_lane([blocks], wanted) if with_logs else []
+        return self._in_lane([blocks], wanted) if with_logs else EncodedList()
 
-    async def _in_lane(self, sections: Sections, wanted: LogFilter) -> Logs:
+    async def _in_lane(self, sections: Sections, wanted: LogFilter) -> EncodedList:
         return await self._lane.run(self._search, sections, wanted, self._lane.deadline())
 
-    def _search(self, sections: Sections, wanted: LogFilter, deadline: Deadline) -> Logs:
+    def _search(self, sections: Sections, wanted: LogFilter, deadline: Deadline) -> EncodedList:
         """The matching logs of these blocks. Raises RpcError above the limit for logs, bytes or time."""
-        answer: Logs = []
+        answer = EncodedList()
         database, limits = self._chain.store.database, self._limits
         reader = LogReader(database, wanted)
         logs_left, bytes_left = limits.logs_max, limits.log_bytes_max
         for blocks in _in_portions(sections, deadline):
-            texts: dict[int, orjson.Fragment] = {}
+            texts: dict[int, bytes] = {}
             # In the order of the database's keys, so that reads share pages. Otherwise mapping a page, and releasing it
             # again, takes longer than all else.
             for stored in stored_blocks(database, sorted(blocks, key=attrgetter("hash"))):
@@ -107,7 +106,7 @@ class LogSearch:
                 if bytes_left < 0:
                     raise RpcError(LIMIT_EXCEEDED, f"query returned more than {limits.log_bytes_max} bytes of log data")
                 if count:
-                    texts[stored[0].number] = orjson.Fragment(text)
+                    texts[stored[0].number] = text
             answer += map(texts.__getitem__, sorted(texts))
         return answer
 

@@ -13,6 +13,8 @@ from functools import partial
 from inspect import iscoroutine
 from typing import Any, Final
 
+import orjson
+
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.pinned_facts import CannotFetch, PinnedFacts
 from evmesh.node.primitives.frozen import frozen
@@ -217,4 +219,4 @@ class OlderBlocks:
 
     @staticmethod
     async def _joined(older: list[Json], ours: Answer) -> list[Any]:
-        return [*older, *await awaited(ours)]
+        return [*older, *map(orjson.Fragment, await awaited(ours))]

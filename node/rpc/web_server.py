@@ -21,6 +21,7 @@ from evmesh.node.rpc.dispatch import Dispatcher, error_answer
 from evmesh.node.rpc.errors import RpcError
 from evmesh.node.rpc.host_check import AccessPolicy
 from evmesh.node.rpc.http_connection import KEEPALIVE_SECONDS, HttpPort
+from evmesh.node.rpc.responses import JOINED_BYTES_MAX, Response, joined, portions_of, size_of
 from evmesh.node.rpc.websocket import WebSocketConnections
 from evmesh.node.telemetry.metrics import Metrics
 
@@ -59,6 +60,22 @@ async def _send(response: web.StreamResponse, request: web.BaseRequest) -> None:
         await response.write_eof()
     except ConnectionError as error:
         without_frames(error)
+
+
+class _LongResponse(web.StreamResponse):
+    """Is sent in portions, as fast as the client reads. aiohttp would copy a whole body."""
+
+    def __init__(self, body: Response) -> None:
+        super().__init__()
+        self.content_type, self.content_length = JSON, size_of(body)
+        self._unsent = body
+
+    async def write_eof(self, data: bytes = b"") -> None:
+        """Send the body, once. aiohttp calls this again after ``_send``."""
+        body, self._unsent = self._unsent, b""
+        for portion in portions_of(body):
+            await self.write(portion)
+        await super().write_eof(data)
 
 
 class WebServer:
@@ -206,7 +223,10 @@ class WebServer:
             return self._too_large()
         except web.RequestPayloadError:
             return web.Response(status=400, text="the body is not what its headers say\n")
-        return web.Response(body=await self._dispatcher_for(request).call(body), content_type=JSON)
+        answer = await self._dispatcher_for(request).respond(body)
+        if size_of(answer) > JOINED_BYTES_MAX:
+            return _LongResponse(answer)
+        return web.Response(body=joined(answer), content_type=JSON)
 
     def _too_large(self) -> web.Response:
         """Refuse a request without reading it. Only this JSON-RPC error has another status than 200."""

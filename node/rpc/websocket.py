@@ -16,6 +16,7 @@ from evmesh.node.rpc.backend import RpcLimits
 from evmesh.node.rpc.dispatch import YIELD_EVERY, Dispatcher, error_answer
 from evmesh.node.rpc.errors import RpcError
 from evmesh.node.rpc.eth_blocks import syncing
+from evmesh.node.rpc.responses import Response, joined
 from evmesh.node.rpc.subscriptions import Broadcast, Session
 from evmesh.node.runtime.task_scope import TaskScope
 
@@ -92,11 +93,11 @@ class WebSocketConnections:
         methods = session.methods
         free_calls = asyncio.Semaphore(CALLS_AT_ONCE)
 
-        async def answer(response: Coroutine[Any, Any, bytes]) -> None:
-            if body := await response:
+        async def answer(response: Coroutine[Any, Any, Response]) -> None:
+            if body := joined(await response):
                 session.outbox.put(body)
 
-        def start(response: Coroutine[Any, Any, bytes], free: asyncio.Semaphore) -> None:
+        def start(response: Coroutine[Any, Any, Response], free: asyncio.Semaphore) -> None:
             # A callback cleans up, because ``answer`` never runs if the client disconnects at once.
             def end(_: object) -> None:
                 response.close()

@@ -17,7 +17,8 @@ import pytest
 from evmesh.node.rpc import server
 from evmesh.node.rpc.backend import RpcLimits
 from evmesh.node.rpc.host_check import AccessPolicy
-from evmesh.node.rpc.http_connection import HEADS_KEPT, JOINED_BYTES_MAX, HeaderCache
+from evmesh.node.rpc.http_connection import HEADS_KEPT, HeaderCache
+from evmesh.node.rpc.responses import JOINED_BYTES_MAX
 from evmesh.node.rpc.server import ServerConfig
 from evmesh.node.rpc.service import RpcService
 from evmesh.node.telemetry.metrics import Metrics
