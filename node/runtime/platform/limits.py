@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import ctypes
+import os
 import resource
 from typing import Final
 
@@ -39,9 +41,21 @@ def limit_file_bytes(pid: int, most: int | None) -> bool:
     """
     if not system.IS_LINUX:
         return False
-    _, hard = resource.prlimit(pid, resource.RLIMIT_FSIZE)
-    resource.prlimit(pid, resource.RLIMIT_FSIZE, (resource.RLIM_INFINITY if most is None else most, hard))
+    soft_and_hard = (ctypes.c_ulong * 2)()
+    _prlimit(pid, None, soft_and_hard)
+    hard = soft_and_hard[1]
+    if most is not None and most > hard:
+        raise ValueError(f"the system allows at most {hard} bytes")
+    soft_and_hard[0] = hard if most is None else most
+    _prlimit(pid, soft_and_hard, None)
     return True
+
+
+def _prlimit(pid: int, new: ctypes.Array[ctypes.c_ulong] | None, old: ctypes.Array[ctypes.c_ulong] | None) -> None:
+    """Set or read the limits for a file's size. Some builds of Python, such as conda's, lack ``resource.prlimit``."""
+    if ctypes.CDLL(None, use_errno=True).prlimit(pid, resource.RLIMIT_FSIZE, new, old):
+        number = ctypes.get_errno()
+        raise OSError(number, os.strerror(number))
 
 
 def _known(limit: int) -> int | None:

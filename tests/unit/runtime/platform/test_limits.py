@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import resource
+import subprocess
+import sys
 
 import pytest
 
 from evmesh.node.runtime.platform import limits, system
+from tests.platforms import needs_linux
 
 
 class Files:
@@ -54,3 +57,20 @@ def test_a_system_that_refuses_everything(monkeypatch: pytest.MonkeyPatch) -> No
     limits.leave_no_core_file()
     assert limits.open_files() == before
     assert not limits.limit_file_bytes(1, None)
+
+
+@needs_linux
+def test_the_files_of_another_process_are_limited_without_pythons_prlimit(monkeypatch):
+    monkeypatch.delattr(resource, "prlimit", raising=False)  # as in conda's Python 3.12.3
+    report = "import resource, sys\nfor _ in sys.stdin: print(resource.getrlimit(resource.RLIMIT_FSIZE), flush=True)"
+    _, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    with subprocess.Popen([sys.executable, "-c", report], text=True, **pipes) as child:
+        for most, soft in ((2**33, 2**33), (0, 0), (None, hard)):
+            assert limits.limit_file_bytes(child.pid, most)
+            print(file=child.stdin, flush=True)
+            assert child.stdout.readline() == f"{(soft, hard)}\n"
+        with pytest.raises(ValueError, match="at most"):
+            limits.limit_file_bytes(child.pid, 2**64)
+    with pytest.raises(ProcessLookupError):
+        limits.limit_file_bytes(child.pid, 0)
