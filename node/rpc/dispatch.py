@@ -57,6 +57,7 @@ Fetch = Callable[[NotHere], Awaitable[None]]
 """Has a fact of the pinned block fetched. Raises CannotFetch."""
 
 Success = TypeVar("Success", bound=Response)
+"""The response to a request that has succeeded, whole or in pieces."""
 
 
 def _error(request_id: bytes, error: RpcError) -> bytes:

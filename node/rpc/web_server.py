@@ -63,7 +63,7 @@ async def _send(response: web.StreamResponse, request: web.BaseRequest) -> None:
 
 
 class _LongResponse(web.StreamResponse):
-    """Is sent in portions, as fast as the client reads. aiohttp would copy a whole body."""
+    """Sends its body in portions, as fast as the client reads, because aiohttp copies whatever it is given."""
 
     def __init__(self, body: Response) -> None:
         super().__init__()
@@ -71,7 +71,7 @@ class _LongResponse(web.StreamResponse):
         self._unsent = body
 
     async def write_eof(self, data: bytes = b"") -> None:
-        """Send the body, once. aiohttp calls this again after ``_send``."""
+        """Send the body. ``_send`` calls this and then aiohttp does, so the second call must send nothing."""
         body, self._unsent = self._unsent, b""
         for portion in portions_of(body):
             await self.write(portion)
