@@ -1,4 +1,4 @@
-"""scripts/bench measures no load that was never sent, and leaves no process behind."""
+"""scripts/bench says what it has measured, measures no load that was never sent, and leaves no process behind."""
 
 from __future__ import annotations
 
@@ -30,6 +30,28 @@ def test_a_load_is_skipped_if_the_tester_cannot_sign(tmp_path: Path) -> None:
     assert reason.startswith("skipped")
     assert "coincurve" in reason
     assert "PYTHON=" in reason
+
+
+def bench_installed(environment: Path) -> subprocess.CompletedProcess[str]:
+    """A run with ``--installed`` that skips its only part."""
+    settings = os.environ | {"EVMESH_BENCH": "1", "EVMESH_BENCH_TOOLS": str(environment / "no tools")}
+    command = [sys.executable, SCRIPTS / "bench", "--only", "load", "--installed", environment]
+    return subprocess.run(command, env=settings, capture_output=True, text=True)
+
+
+def test_the_report_names_the_python_of_an_installed_evmesh(tmp_path: Path) -> None:
+    (tmp_path / "bin").mkdir()
+    (tmp_path / "bin" / "evmesh").touch()
+    (tmp_path / "bin" / "python").write_text("#!/bin/sh\necho Python 3.99.1")  # CI has only one real Python
+    (tmp_path / "bin" / "python").chmod(0o755)
+    report = json.loads(bench_installed(tmp_path).stdout)
+    assert report["installed"] == {"environment": str(tmp_path.resolve()), "python": "3.99.1"}
+
+
+def test_an_environment_without_evmesh_is_refused(tmp_path: Path) -> None:
+    done = bench_installed(tmp_path)
+    assert done.returncode == 2
+    assert "is not a virtual environment with evmesh" in done.stderr
 
 
 def test_a_comparison_stops_if_a_load_has_failed(monkeypatch: pytest.MonkeyPatch) -> None:
