@@ -42,7 +42,13 @@ class Client:
     def start(self, *command):
         with (self.folder / "log").open("a") as log:
             self.process = subprocess.Popen(command, stdout=log, stderr=log, env=self.shell.environment)
-        wait_until(lambda: not ports.is_free("127.0.0.1", self.port), 60, "the client to listen")
+        wait_until(self._listens, 60, "the client to listen")
+
+    def _listens(self):
+        if self.process.poll() is not None:  # show the log now: the fixture deletes it
+            log = (self.folder / "log").read_text(errors="replace")
+            pytest.fail(f"the client exited with code {self.process.returncode}:\n{log[-4000:]}", pytrace=False)
+        return not ports.is_free("127.0.0.1", self.port)
 
     def start_evmesh(self, *program):
         files = ("--datadir", self.folder / "data", "--genesis", self.folder / "genesis.json")
