@@ -11,6 +11,7 @@ import asyncio
 from collections.abc import Mapping
 from typing import Final
 
+from evmesh.node.chain.carry_out import TIME_JUMP_MAX
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.feed import NewHead, News
 from evmesh.node.chain.ledger import Ledger
@@ -40,8 +41,6 @@ SENT_ALONG_BYTES_MAX: Final = 1024 * 1024
 """An order for a block contains waiting transactions up to this size, which is that of some 5,000 transfers."""
 STATE_WAIT_MS: Final = 20_000
 """How long a request for a block waits for the state of another chain that the waiting transactions read."""
-TIME_MAX: Final = 2**40
-"""In Unix seconds."""
 
 
 class LedgerDesk(DevTransactions):
@@ -95,8 +94,8 @@ class LedgerDesk(DevTransactions):
         """Make blocks. With ``step`` the chain's clock moves on by so many seconds before each."""
         if blocks > MINED_MAX:
             raise invalid_params(f"invalid argument 0: at most {MINED_MAX} blocks can be made at once")
-        if step >= TIME_MAX:
-            raise refused("too far ahead")
+        if step >= 2**40:
+            raise refused("too far ahead: blocks must be less than 2^40 seconds apart")
         ahead = self._chain.ahead
         if ahead is not None and blocks and self._pool:
             head, chosen = self._chain.head, self.settings().coinbase
@@ -158,8 +157,7 @@ class LedgerDesk(DevTransactions):
         await self._set_clock(timestamp, next_time=None)
 
     async def _set_clock(self, timestamp: int, **more: int | None) -> None:
-        if timestamp >= TIME_MAX:
-            raise refused("too far ahead")
+        _check_time(timestamp)
         await self.change(time=timestamp, since=self._clock.now_ms() // 1000, **more)
 
     async def set_next_time(self, timestamp: int) -> None:
@@ -167,8 +165,7 @@ class LedgerDesk(DevTransactions):
         head = self._chain.head.timestamp
         if timestamp <= head:
             raise refused(f"timestamp {timestamp} is not after the head's, {head}")
-        if timestamp >= TIME_MAX:
-            raise refused("too far ahead")
+        _check_time(timestamp)
         await self.change(next_time=timestamp)
 
     def settings(self) -> Settings:
@@ -189,3 +186,9 @@ class LedgerDesk(DevTransactions):
             return False
         base_fee, _ = self._ledger.prices_after(self._chain.head, 0)
         return tx.is_free or tx.max_fee_per_gas >= base_fee
+
+
+def _check_time(timestamp: int) -> None:
+    """Raises RpcError for a time that the nodes would replace by an earlier one."""
+    if timestamp > TIME_JUMP_MAX:
+        raise refused(f"timestamp {timestamp} is too far ahead: the maximum is 2^62")

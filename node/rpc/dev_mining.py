@@ -57,7 +57,7 @@ async def set_automine(api: Api, enabled: bool) -> None:
 async def set_interval_mining(api: Api, seconds: Amount) -> None:
     """Make a block every so many seconds, and no others for transactions. 0: only evm_mine makes blocks."""
     if seconds > 2**32:
-        raise invalid_params("invalid argument 0: too many seconds")
+        raise invalid_params("invalid argument 0: the interval must be at most 2^32 seconds")
     await api.dev.change(automine=0, interval_ms=1000 * seconds or None)
 
 
@@ -84,7 +84,7 @@ async def mine_detailed(api: Api, moment: MomentArgument = ANY_TIME) -> list[Jso
 async def set_timestamp_interval(api: Api, seconds: Amount) -> None:
     """Set the number of seconds between the timestamps of further blocks, independent of the clock."""
     if not 0 < seconds < 2**32:
-        raise invalid_params("invalid argument 0: blocks are at least a second apart")
+        raise invalid_params("invalid argument 0: the interval must be 1 to 2^32 - 1 seconds")
     await api.dev.change(time_step=seconds)
 
 

@@ -129,7 +129,7 @@ class DevTransactions:
         if seconds < 0:
             raise refused("the chain's time cannot go back")
         if seconds >= 2**40:
-            raise refused("too far ahead")
+            raise refused("too far ahead: the chain's clock must be less than 2^40 seconds ahead of the node's")
         await self.change_state(SetStorage(ORDERS, TIME_SLOT, seconds))
 
     async def order(self, order: Order) -> int:

@@ -240,6 +240,23 @@ async def test_tokens_and_a_dump_that_is_read_in_again(dev: Any) -> None:
     assert "no dump" in (await dev.error("anvil_loadState", "0x1f8b00"))["message"]
 
 
+@pytest.mark.parametrize("timestamp", [1_800_000_000_000, 2**48 - 1, 2**62], ids=["Date.now()", "uint48", "maximum"])
+async def test_the_chain_goes_on_at_a_distant_time(dev: Any, rpc: Any, timestamp: int) -> None:
+    """Suites for anvil pass milliseconds as seconds, or go to the largest time that their contracts can store."""
+    await dev.ask("evm_setNextBlockTimestamp", timestamp)
+    await pay(dev, rpc)
+    assert (await latest(dev))["timestamp"] == hex(timestamp)
+    await pay(dev, rpc)
+    assert timestamp < int((await latest(dev))["timestamp"], 16) < timestamp + 100
+
+
+async def test_the_clock_can_jump_by_a_time_in_milliseconds(dev: Any) -> None:
+    before = int((await latest(dev))["timestamp"], 16)
+    await dev.ask("evm_increaseTime", 1_800_000_000_000)
+    await dev.ask("evm_mine")
+    assert int((await latest(dev))["timestamp"], 16) >= before + 1_800_000_000_000
+
+
 async def test_what_cannot_be_is_refused_in_words(dev: Any) -> None:
     await dev.ask("evm_setNextBlockTimestamp", 2**34)
     for name, params, words in (
@@ -247,7 +264,12 @@ async def test_what_cannot_be_is_refused_in_words(dev: Any) -> None:
         ("anvil_setMinGasPrice", ["0x1"], "EIP-1559"),
         ("anvil_rollback", [5], "0 blocks"),
         ("anvil_reorg", [5], "can be replaced"),
-        ("anvil_mine", [1, 2**41], "too far ahead"),
+        ("anvil_mine", [1, 2**41], "too far ahead: blocks must be less than 2^40 seconds apart"),
+        ("evm_setNextBlockTimestamp", [2**62 + 1], f"timestamp {2**62 + 1} is too far ahead: the maximum is 2^62"),
+        ("evm_increaseTime", [2**62], "is too far ahead: the maximum is 2^62"),
+        ("anvil_setBlockTimestampInterval", [0], "the interval must be 1 to 2^32 - 1 seconds"),
+        ("anvil_setBlockTimestampInterval", [2**32], "the interval must be 1 to 2^32 - 1 seconds"),
+        ("evm_setIntervalMining", [2**32 + 1], "the interval must be at most 2^32 seconds"),
         ("anvil_setBlockGasLimit", [1], "5000"),
         ("anvil_setNonce", [SOMEBODY, "0xffffffffffffffff"], "below 2^64"),
     ):

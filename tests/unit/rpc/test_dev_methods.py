@@ -124,6 +124,7 @@ async def test_bad_orders_are_refused_before_anything_is_sent(dev: Any) -> None:
         ("hardhat_mine", [0], "1 to 256"),
         ("hardhat_mine", [1, 5], "own pace"),
         ("evm_setNextBlockTimestamp", [1], "not after"),
+        ("evm_increaseTime", [2**40], "less than 2^40 seconds ahead"),
     ):
         assert words in (await dev.error(name, *params))["message"], name
     assert dev.pool.status() == (0, 0)
