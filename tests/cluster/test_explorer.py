@@ -132,6 +132,14 @@ def test_what_came_back_stands_apart_from_arguments(seen, network):
     one.check()
 
 
+def test_a_time_beyond_the_browsers_calendar_is_shown_in_words(seen):
+    one = seen(timezone_id="UTC")
+    page = one.open()
+    shown = page.evaluate("times => import('/format.js').then(it => times.map(it.moment))", [86_400, 2**48])
+    assert shown == ["1970-01-02 00:00:00", "after the year 275000"]
+    one.check()
+
+
 def test_functions_are_called_and_transactions_sent_by_forms(seen, network):
     address = network.json("deploy", "DemoToken", "1000")["address"]
     receiver = network.accounts[8].checksummed

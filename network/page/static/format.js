@@ -36,6 +36,7 @@ export function clock(milliseconds) {
 /** Date and time of a block. */
 export function moment(unixSeconds) {
   const date = new Date(unixSeconds * 1000);
+  if (Number.isNaN(date.getTime())) return "after the year 275000"; // JavaScript's dates end in 275760
   return `${date.toLocaleDateString("en-CA")} ${date.toLocaleTimeString("en-GB")}`;
 }
 
