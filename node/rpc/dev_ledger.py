@@ -189,6 +189,6 @@ class LedgerDesk(DevTransactions):
 
 
 def _check_time(timestamp: int) -> None:
-    """Raises RpcError for a time that the nodes would replace by an earlier one."""
+    """Raises RpcError above the maximum, because the ledger would silently use the maximum instead."""
     if timestamp > TIME_JUMP_MAX:
         raise refused(f"timestamp {timestamp} is too far ahead: the maximum is 2^62")
