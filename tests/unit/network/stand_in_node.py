@@ -56,15 +56,16 @@ def run(config_path: Path) -> int:
         print("the database is not mine", file=sys.stderr, flush=True)
         return 7
     threading.main_thread().name = name
-    stop = threading.Event()
-    signal.signal(signal.SIGTERM, signal.SIG_IGN if behaviour == "stubborn" else lambda *_: stop.set())
+    # no threading.Event: the handler would wait for ever for its lock if the signal interrupts Event.wait
+    signals = []
+    signal.signal(signal.SIGTERM, signal.SIG_IGN if behaviour == "stubborn" else lambda *_: signals.append("stop"))
     if behaviour == "silent":
         time.sleep(60)
     server = ThreadingHTTPServer((config["rpc"]["host"], config["rpc"]["port"]), Handler)
     threading.Thread(target=server.serve_forever, daemon=True).start()
     print(f"ready http=http://127.0.0.1:{config['rpc']['port']} p2p={config['p2p']['listen']} id=00", flush=True)
-    while not stop.wait(0.2):  # a signal that another thread takes does not wake this one
-        pass
+    while not signals:
+        time.sleep(0.02)
     print(f"{name} stops {os.getpid()}", file=sys.stderr, flush=True)
     return 0
 
