@@ -95,3 +95,8 @@ def twins(run: RunDirectory) -> list[ProcessRecord]:
     """All running twins."""
     found = (twin_record(run, name) for name in run.records())
     return [record for record in found if record is not None]
+
+
+def nodes_and_twins(run: RunDirectory) -> list[ProcessRecord]:
+    """All running nodes and twins: what must end when the network stops."""
+    return [*run.running().values(), *twins(run)]

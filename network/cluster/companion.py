@@ -131,7 +131,7 @@ def _start_new(run: RunDirectory, name: str, server: WarmServer | None) -> Proce
         applied_file(run).unlink(missing_ok=True)
     output, log = folder / "out", log_of(run, name)
     if server is not None:
-        server.start(name, run.path, output, log, entry=f"{_MODULES[name]}:run")
+        server.start(name, run.path, output, log, entry=f"{_MODULES[name]}:run", run=run.path)
         pid = server.pid_of(name)
     else:
         pid = process.spawn(own_program(_MODULES[name], str(run.path)), output, log)

@@ -8,13 +8,15 @@ its own session. It runs the same function as the program network/faults/node_pr
 The supervisor and the server exchange JSON lines over standard input and output:
 
     → {"op": "start", "node": "n0", "config": "…/node.toml", "output": "…/node.out", "log": "…/node.log"}
-      ("entry": "module:run" selects another program; without a fork, ``run`` of that module is called)
+      ("entry": "module:run" selects another program; without a fork, ``run`` of that module is called;
+       "run": "…" is the run directory of its network)
     ← {"op": "started", "node": "n0", "pid": 4711}
     ← {"op": "busy", "line": "compiling …"}                        it takes longer, with the reason
     ← {"op": "exited", "node": "n0", "pid": 4711, "code": 1}      (negative: the number of a signal)
     → {"op": "detach"}                                             ends this process, but not the nodes
 
-If the input ends without a detach, the supervisor has died, and the server stops the nodes.
+If the input ends without a detach, the supervisor has died. The server then stops the processes that it has started,
+and the other nodes of their networks: those that commands such as ``evmesh restart`` have started.
 """
 
 from __future__ import annotations
@@ -63,7 +65,8 @@ class ForkServer:
         self._requests = requests
         self._replies = replies
         self._buffer = b""
-        self._nodes: dict[int, str] = {}
+        self._nodes: dict[int, dict[str, Any]] = {}
+        """For each pid that still runs: the request that started it."""
         self._wake_read, self._wake_write = os.pipe()
         os.set_blocking(self._wake_read, False)
         os.set_blocking(self._wake_write, False)
@@ -110,7 +113,7 @@ class ForkServer:
         else:
             command = own_program(self._entry_of(request).partition(":")[0], request["config"])
             pid = process.spawn(command, Path(request["output"]), Path(request["log"]))
-        self._nodes[pid] = request["node"]
+        self._nodes[pid] = request
         self._reply({"op": "started", "node": request["node"], "pid": pid})
         return False
 
@@ -144,16 +147,26 @@ class ForkServer:
                 return
             if pid == 0:
                 return
-            node = self._nodes.pop(pid, "?")
+            node = self._nodes.pop(pid, {}).get("node", "?")
             self._reply({"op": "exited", "node": node, "pid": pid, "code": os.waitstatus_to_exitcode(status)})
 
     def _stop_nodes(self) -> None:
         for pid in self._nodes:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGTERM)
+                os.kill(pid, signal.SIGCONT)  # a paused node could not handle the signal
+        for directory in {request["run"] for request in self._nodes.values() if "run" in request}:
+            process.ask_to_stop(record for record in _running_in(Path(directory)) if record.pid not in self._nodes)
 
     def _reply(self, message: dict[str, Any]) -> None:
         _tell(self._replies, message)
+
+
+def _running_in(directory: Path) -> list[process.ProcessRecord]:
+    from evmesh.network.cluster import byzantine
+    from evmesh.network.cluster.run_directory import RunDirectory
+
+    return byzantine.nodes_and_twins(RunDirectory(directory))
 
 
 def _tell(replies: int, message: dict[str, Any]) -> None:

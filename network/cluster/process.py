@@ -95,12 +95,17 @@ def send_signal(record: ProcessRecord, number: signal.Signals) -> bool:
     return processes.send_signal(record.pid, number, lambda: record.alive)
 
 
-def stop_all(records: Iterable[ProcessRecord], grace_seconds: float) -> list[ProcessRecord]:
-    """Send SIGTERM, wait, and kill what remains. Returns the killed processes."""
-    records = list(records)
+def ask_to_stop(records: Iterable[ProcessRecord]) -> None:
+    """Send SIGTERM, and do not wait."""
     for record in records:
         if send_signal(record, signal.SIGTERM):
             send_signal(record, signal.SIGCONT)  # a paused process could not handle the signal
+
+
+def stop_all(records: Iterable[ProcessRecord], grace_seconds: float) -> list[ProcessRecord]:
+    """Send SIGTERM, wait, and kill what remains. Returns the killed processes."""
+    records = list(records)
+    ask_to_stop(records)
     remaining = wait_gone(records, grace_seconds)
     kill_all(remaining)
     return remaining

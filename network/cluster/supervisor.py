@@ -66,6 +66,7 @@ class Supervisor:
                     self.run.config_file(node.name),
                     self.run.output_file(node.name),
                     self.run.log_file(node.name),
+                    run=self.run.path,
                 )
             for node in wanted:
                 pid = self._server.pid_of(node.name)
@@ -207,7 +208,7 @@ class Supervisor:
 
     def kill(self) -> None:
         """Kill all nodes."""
-        process.kill_all([*self.run.running().values(), *byzantine.twins(self.run)])
+        process.kill_all(byzantine.nodes_and_twins(self.run))
         companion.stop_all(self.run, 0.0)
         self._let_go()
 

@@ -60,11 +60,18 @@ class WarmServer:
         """Whether the server's process runs."""
         return self._process.poll() is None
 
-    def start(self, node: str, config: Path, output: Path, log: Path, entry: str | None = None) -> None:
-        """Request a node, or the program ``entry``. The event ``started`` follows. Raises Failure."""
+    def start(
+        self, node: str, config: Path, output: Path, log: Path, entry: str | None = None, run: Path | None = None
+    ) -> None:
+        """Request a node, or the program ``entry``. The event ``started`` follows. Raises Failure.
+
+        ``run``: the run directory. If the server is closed while this process runs, it stops all nodes there.
+        """
         request = {"op": "start", "node": node, "config": str(config), "output": str(output), "log": str(log)}
         if entry is not None:
             request["entry"] = entry
+        if run is not None:
+            request["run"] = str(run)
         self._used = True
         self._send(request)
 

@@ -72,6 +72,7 @@ LAZY_IMPORTS: dict[tuple[str, str], str] = {
     ("network.page.process", "network.page.server"): "the page costs nothing until somebody opens it",
     ("node.runtime.event_loop", "uvloop"): "the one loop switch: the fast event loop where it is installed",
     ("node.storage.lmdb_locks", "lmdb"): "each command imports the module, and few delete a database",
+    ("network.cluster.fork_server", "network.cluster"): "only its end needs them, and on macOS each start would wait",
     ("node.telemetry.metrics", "prometheus_client"): "metrics cost nothing until they are scraped",
     ("network.__main__", "network.cli"): "Ctrl-C while it loads must not end in a traceback",
     ("network.cli.output", "rich"): "a command that prints JSON need not pay for tables",

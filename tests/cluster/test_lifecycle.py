@@ -15,7 +15,8 @@ from pathlib import Path
 
 import pytest
 
-from evmesh.network.cluster import companion
+from evmesh.network.cluster import byzantine, companion
+from evmesh.network.cluster import process as cluster_process
 from evmesh.network.cluster.links import Wiring
 from evmesh.network.cluster.process import ProcessRecord, kill_all
 from evmesh.network.cluster.readiness import wait_height
@@ -104,6 +105,19 @@ def test_nodes_end_with_a_killed_supervisor(shell):
     process.kill()
     process.communicate()
     wait_gone(shell, "orphans")
+
+
+def test_paused_restarted_and_lying_nodes_end_with_a_killed_supervisor(shell):
+    process = shell.start("up", "--name", "faulty", *FREE)
+    wait_line(process, "ready in")
+    for command in ("kill n0", "restart n0", "byz n1 silent --wait 0", "byz n2 twins --wait 0", "pause n3"):
+        shell.json(*command.split(), "--network", "faulty")
+    run = RunDirectory(shell.state / "evmesh" / "faulty")
+    running = [*run.running().values(), *byzantine.twins(run)]
+    assert len(running) == 5
+    process.kill()
+    process.communicate()
+    assert cluster_process.wait_gone(running, 10) == []
 
 
 def test_down_from_another_shell_ends_the_foreground(shell):

@@ -139,6 +139,39 @@ def test_nodes_stop_when_the_supervisor_dies_without_a_word(make_run, stand_in, 
     assert process.wait_gone(records.values(), 5) == []
 
 
+def test_a_paused_node_stops_too_when_the_supervisor_dies(make_run, stand_in, supervisor_of):
+    server = stand_in()
+    records = supervisor_of(make_run()).start(server)
+    send_signal(records["n0"], signal.SIGSTOP)
+    wait_until(lambda: records["n0"].paused, 5, "n0 is paused")
+    server.close()
+    assert process.wait_gone(records.values(), 5) == []
+
+
+def test_a_restarted_node_stops_too_when_the_supervisor_dies(make_run, stand_in, supervisor_of):
+    run, server = make_run(), stand_in()
+    process.kill_all([supervisor_of(run).start(server)["n1"]])
+    other_shell = supervisor_of(run)
+    other_shell.start(stand_in(), ["n1"])
+    other_shell.detach()
+    records = run.running()
+    assert set(records) == {"n0", "n1"}
+    server.close()
+    assert process.wait_gone(records.values(), 5) == []
+
+
+def test_a_network_that_was_stopped_and_resumed_outlives_its_first_supervisor(make_run, stand_in, supervisor_of):
+    run, server = make_run(), stand_in()
+    first = supervisor_of(run).start(server)
+    other_shell = supervisor_of(run)
+    other_shell.stop()
+    assert [server.exit_code(record.pid) for record in first.values()] == [0, 0]
+    resumed = other_shell.start(stand_in())
+    other_shell.detach()
+    server.close()
+    assert process.wait_gone(resumed.values(), 0.2) == list(resumed.values())
+
+
 def test_a_node_that_crashes_at_start_shows_its_log_and_stops_the_others(make_run, stand_in, supervisor_of):
     run = make_run()
     (run.node_dir("n1") / "behaviour").write_text("crash")
