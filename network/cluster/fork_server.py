@@ -15,8 +15,8 @@ The supervisor and the server exchange JSON lines over standard input and output
     ← {"op": "exited", "node": "n0", "pid": 4711, "code": 1}      (negative: the number of a signal)
     → {"op": "detach"}                                             ends this process, but not the nodes
 
-If the input ends without a detach, the supervisor has died. The server then stops the processes that it has started,
-and the other nodes of their networks: those that commands such as ``evmesh restart`` have started.
+If the input ends without a detach, the supervisor has died. The server then stops its child processes. It also
+stops all other nodes of their networks, such as those that ``evmesh restart`` has started.
 """
 
 from __future__ import annotations

@@ -65,7 +65,7 @@ class WarmServer:
     ) -> None:
         """Request a node, or the program ``entry``. The event ``started`` follows. Raises Failure.
 
-        ``run``: the run directory. If the server is closed while this process runs, it stops all nodes there.
+        ``run``: the directory of its network. While the new process runs, ``close`` stops all nodes of that network.
         """
         request = {"op": "start", "node": node, "config": str(config), "output": str(output), "log": str(log)}
         if entry is not None:
