@@ -10,9 +10,10 @@ proposal_fields  header fields that consensus prescribes (timestamp, prev_randao
 proposer_settings  header fields that the proposer chooses
 journal, signer  the log of signed messages, and the keys, which sign only what the log allows
 sending          messages and stored blocks for peers
+block_jobs       executes and builds blocks for the driver
 bft/             accountable Tendermint
 pos/             simplified Gasper
 instant.py       one node without votes, which makes a block whenever there are transactions
 
-Only driver.py is async. It and sending.py use chain, pool and switch; engines do not know them.
+Only driver.py and block_jobs.py are async. They and sending.py use chain, pool and switch; engines do not know them.
 """

@@ -13,14 +13,13 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
-from itertools import accumulate
 from typing import Final, Protocol
 
 from evmesh.node.chain.head import ForkchoiceError
-from evmesh.node.chain.payloads import UnknownParent
+from evmesh.node.consensus.block_jobs import BlockJobs
 from evmesh.node.consensus.doors import ChainDoor
 from evmesh.node.consensus.engine import (
     BLOCK_TIMERS,
@@ -41,8 +40,6 @@ from evmesh.node.consensus.engine import (
     MessageReceived,
     Moment,
     Note,
-    PayloadBuilt,
-    PayloadStatus,
     PeerDown,
     PeerUp,
     Penalise,
@@ -71,8 +68,7 @@ from evmesh.node.consensus.refusals import Refusals
 from evmesh.node.consensus.sending import LARGE_TOPIC, SMALL_TOPIC, Sender
 from evmesh.node.consensus.signer import RefusedToSign
 from evmesh.node.consensus.summary import summary_of
-from evmesh.node.consensus.validator_contract import InvalidValidatorState, ValidatorReader
-from evmesh.node.consensus.validators import ValidatorSet
+from evmesh.node.consensus.validator_contract import ValidatorReader
 from evmesh.node.p2p import scoring
 from evmesh.node.p2p.identity import NodeId
 from evmesh.node.p2p.switch import Switch
@@ -82,11 +78,8 @@ from evmesh.node.runtime.runtime import Runtime
 from evmesh.node.runtime.task_scope import TaskScope
 from evmesh.node.runtime.wakeup import Wakeup
 from evmesh.node.telemetry.logs import Log
-from evmesh.node.trie.nodes import MissingNode
 from evmesh.node.txpool.pool import TxPool
 from evmesh.node.types.blocks import Header
-from evmesh.node.types.invalid import InvalidBlock
-from evmesh.node.types.transactions import Transaction
 
 SMALL_BYTES_MAX: Final = 512
 DECODE_ASIDE_BYTES: Final = 256 * 1024
@@ -137,6 +130,7 @@ class ConsensusDriver:
         """Called with the height that a peer reports in its status. Sync uses it."""
         self.on_decided: Callable[[Header], None] = lambda header: None
         self.sender = Sender(codec, chain, switch)
+        self.block_jobs = BlockJobs(chain, pool, runtime.clock, self._now, proposer or ProposerSettings(), validators)
         self.syncing: Callable[[], dict[str, int] | None] = lambda: None
         """The progress of the sync ("from", "to" block numbers) for ``inspect``, or None."""
         self.block_due_ms = 0
@@ -149,8 +143,6 @@ class ConsensusDriver:
         self._log = log
         self._signer = signer
         self._journal = journal
-        self._proposer = proposer or ProposerSettings()
-        self._validators = validators
         self._evidence = evidence
         self._own: deque[Input] = deque()
         self._urgent: deque[Input] = deque()
@@ -196,7 +188,7 @@ class ConsensusDriver:
         journal, chain = self._journal, self._chain
         known = ((), True, "") if journal is None else (journal.take_records(), journal.is_new, journal.damage)
         blocks = tuple(chain.above_finalized())
-        validators = self._set_after(chain.head)
+        validators = self.block_jobs.validators_after(chain.head)
         evidence = self._evidence.encoded if self._evidence else ()
         return Started(self._now(), chain.head, *known, chain.finalized, blocks, validators, evidence)
 
@@ -357,7 +349,7 @@ class ConsensusDriver:
                 if handle is not None:
                     handle.cancel()
             case ExecutePayload():
-                self._later(lambda: self._execute(effect))
+                self._later(lambda: self.block_jobs.execute(effect))
             case BuildPayload():
                 self._later(lambda: self._build(effect))
             case DropPayload(block_hash):
@@ -407,46 +399,9 @@ class ConsensusDriver:
         self._timers.pop(key, None)
         self._put(TimerFired(self._now(), key))
 
-    async def _execute(self, effect: ExecutePayload) -> Input:
-        answer = await self._chain.new_payload(effect.block, effect.operations)
-        block_hash = effect.block.hash
-        if not answer.valid:
-            return PayloadStatus(self._now(), block_hash, False, answer.reason, answer.facts)
-        try:
-            validators = self._set_after(effect.block.header)
-        except InvalidValidatorState as problem:
-            return PayloadStatus(self._now(), block_hash, False, "VALIDATORS", {"why": str(problem)})
-        return PayloadStatus(self._now(), block_hash, True, validators=validators)
-
-    def _set_after(self, header: Header) -> ValidatorSet | None:
-        try:
-            return self._validators.after(header) if self._validators else None
-        except MissingNode:
-            return None  # a faulty proposer changed the header after execution; the block is invalid anyway
-
     async def _build(self, effect: BuildPayload) -> Input:
         self._work_reported = False
-        parent = self._chain.header_by_hash(effect.parent_hash)
-        if parent is None or parent.number < self._chain.finalized.number:
-            # engines with branches may build on any block that is not below the finalized one
-            return PayloadBuilt(self._now(), effect.request, None, "the head has changed")
-        attributes = self._proposer.attributes(effect)
-        deadline_ms = self._runtime.clock.monotonic_ms() + effect.budget_ms
-        candidates = list(self._candidates(parent, effect.timestamp))
-        if effect.bytes_max is not None:
-            sizes = accumulate(len(tx.encode()) for tx in candidates)
-            candidates = [tx for tx, size in zip(candidates, sizes, strict=True) if size <= effect.bytes_max]
-        try:
-            built = await self._chain.build_payload(effect.parent_hash, attributes, candidates, deadline_ms)
-            validators = self._set_after(built.block.header)
-        except (UnknownParent, InvalidBlock, InvalidValidatorState) as refusal:
-            return PayloadBuilt(self._now(), effect.request, None, str(refusal))
-        return PayloadBuilt(self._now(), effect.request, built.block, validators=validators)
-
-    def _candidates(self, parent: Header, timestamp: int) -> Iterator[Transaction]:
-        if not len(self._pool):
-            return iter(())
-        return self._pool.candidates(*self._chain.prices_after(parent, timestamp))
+        return await self.block_jobs.build(effect)
 
     async def _move_marks(self, effect: Forkchoice) -> None:
         chain, head, finalized = self._chain, self._chain.head, self._chain.finalized
@@ -489,5 +444,6 @@ class ConsensusDriver:
         self._work_reported = self._work_is_new = False
         # a queued PoolHasWork may be about what this block has just decided; the next line looks again
         self._urgent = deque(event for event in self._urgent if not isinstance(event, PoolHasWork))
-        if self._chain.wants_block(hopeful and any(True for _ in self._candidates(header, header.timestamp + 1))):
+        candidates = self.block_jobs.candidates(header, header.timestamp + 1) if hopeful else ()
+        if self._chain.wants_block(any(True for _ in candidates)):
             self.pool_has_work(new=False)

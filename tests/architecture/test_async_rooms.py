@@ -20,6 +20,7 @@ ASYNC_PLACES = (
     "node.chain.ledger",
     "node.chain.pinned_facts",
     "node.chain.reading_ahead",
+    "node.consensus.block_jobs",
     "node.consensus.driver",
     "node.node",
     "node.datadir",
