@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from itertools import accumulate
+from typing import Final
 
 from evmesh.node.chain.payloads import UnknownParent
 from evmesh.node.consensus.doors import ChainDoor
@@ -11,12 +12,15 @@ from evmesh.node.consensus.engine import BuildPayload, ExecutePayload, Moment, P
 from evmesh.node.consensus.proposer_settings import ProposerSettings
 from evmesh.node.consensus.validator_contract import InvalidValidatorState, ValidatorReader
 from evmesh.node.consensus.validators import ValidatorSet
+from evmesh.node.primitives.scalars import Hash32
 from evmesh.node.runtime.clock import Clock
 from evmesh.node.trie.nodes import MissingNode
 from evmesh.node.txpool.pool import TxPool
 from evmesh.node.types.blocks import Header
 from evmesh.node.types.invalid import InvalidBlock
 from evmesh.node.types.transactions import Transaction
+
+PRUNED: Final = "the state of its parent was pruned"
 
 
 class BlockJobs:
@@ -40,8 +44,13 @@ class BlockJobs:
 
     async def execute(self, effect: ExecutePayload) -> PayloadStatus:
         """Execute a block and say whether it is valid."""
-        answer = await self._chain.new_payload(effect.block, effect.operations)
         block_hash = effect.block.hash
+        try:
+            answer = await self._chain.new_payload(effect.block, effect.operations)
+        except MissingNode:
+            if self._must_have_state(effect.block.header.parent_hash):
+                raise
+            return PayloadStatus(self._now(), block_hash, False, PRUNED)
         if not answer.valid:
             return PayloadStatus(self._now(), block_hash, False, answer.reason, answer.facts)
         try:
@@ -74,7 +83,16 @@ class BlockJobs:
             validators = self.validators_after(built.block.header)
         except (UnknownParent, InvalidBlock, InvalidValidatorState) as refusal:
             return PayloadBuilt(self._now(), effect.request, None, str(refusal))
+        except MissingNode:
+            if self._must_have_state(effect.parent_hash):
+                raise
+            return PayloadBuilt(self._now(), effect.request, None, PRUNED)
         return PayloadBuilt(self._now(), effect.request, built.block, validators=validators)
+
+    def _must_have_state(self, block_hash: Hash32) -> bool:
+        """Whether pruning never deletes this block's state. Finality can pass a block while a job on it waits."""
+        header, finalized = self._chain.header_by_hash(block_hash), self._chain.finalized
+        return block_hash == finalized.hash or (header is not None and header.number > finalized.number)
 
     def candidates(self, parent: Header, timestamp: int) -> Iterator[Transaction]:
         """The pool's transactions that can pay for a child of ``parent``, best first."""

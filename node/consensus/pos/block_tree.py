@@ -45,6 +45,8 @@ class BlockTree:
         finality = Finality(checkpoint, checkpoint)
         anchor = BlockNode(root, header.parent_hash, state.slot, finality, finality)
         self.store = ForkChoice(anchor, rules.slots_per_epoch, self._weights_of, slot)
+        self.reported_final: bytes = root
+        """The finalized block that the engine has reported to the chain. It can be newer than the store's."""
         self._abandoned_root, self._abandoned_blocks = b"", 0
         """The longest branch that the head has left: its first block, and its length."""
         self._proposed: Counter[tuple[Address, int]] = Counter()
@@ -66,6 +68,23 @@ class BlockTree:
     def finalized(self) -> TreeBlock:
         """The finalized checkpoint's block."""
         return self.blocks[self.store.finality.finalized.root]
+
+    def newest_final(self, head: bytes) -> bytes:
+        """The block to report as finalized with this head. It is never lower than the one reported before.
+
+        The store adopts a finalized checkpoint only at the end of an epoch. It is final as soon as it has the votes, so
+        this method uses it earlier if it is an ancestor of the head.
+        """
+        adopted, ahead = self.store.finality.finalized, self.store.unrealized.finalized
+        final = ahead.root if ahead.epoch > adopted.epoch and self.store.is_ancestor(ahead.root, head) else adopted.root
+        last = self.reported_final
+        is_higher = last in self.blocks and self.blocks[last].header.number > self.blocks[final].header.number
+        return last if is_higher else final
+
+    def excludes_child_of(self, parent: bytes) -> bool:
+        """Whether the reported finalized block is on another branch than a new child of this block would be."""
+        final = self.reported_final
+        return parent in self.blocks and final in self.blocks and not self.store.is_ancestor(final, parent)
 
     def chain(self, root: bytes) -> Iterator[TreeBlock]:
         """The block ``root`` and its ancestors in the tree, newest first."""
@@ -142,6 +161,9 @@ class BlockTree:
         """Add a checked and executed block. Raises Refused, and then changes nothing."""
         header = signed.block.header
         root = header.hash
+        if root not in self.blocks and self.excludes_child_of(header.parent_hash):
+            # the chain may have dropped the result of its execution
+            raise Refused("it does not descend from the finalized block")
         unrealized = self.transition.unrealized(state, root)
         self.store.add_block(BlockNode(root, header.parent_hash, signed.at_slot, state.finality, unrealized, timely))
         if root not in self.blocks:

@@ -409,6 +409,8 @@ class PosEngine:
             if parent not in self.tree:
                 self._emit(*self.exchange.on_unknown_parent(signed, peer, self.waiting))
             return
+        if self.tree.excludes_child_of(parent):
+            return  # not invalid, but the chain may have pruned its parent's state
         if not self.tree.has_room_after(parent, TREE_MAX):
             if self._warned_slot != slot:
                 self._warned_slot = slot
@@ -466,19 +468,10 @@ class PosEngine:
             self._check_block(child, peer)
 
     def _move_marks(self) -> None:
-        """Send the head, safe and finalized block to the chain, and drop branches that finality excludes.
-
-        The store adopts a finalized checkpoint only at the end of an epoch. It is final as soon as it has the votes, so
-        this method uses it earlier if it is an ancestor of the head.
-        """
+        """Send the head, safe and finalized block to the chain, and drop branches that finality excludes."""
         store = self.tree.store
-        head, justified, finalized = store.head(), store.finality.justified.root, store.finality.finalized.root
-        ahead = store.unrealized.finalized
-        if ahead.epoch > store.finality.finalized.epoch and store.is_ancestor(ahead.root, head):
-            finalized = ahead.root
-        last = self.marks[2] if self.marks else finalized
-        if last in self.tree and self.tree.blocks[last].header.number > self.tree.blocks[finalized].header.number:
-            finalized = last
+        head, justified = store.head(), store.finality.justified.root
+        finalized = self.tree.newest_final(head)
         if not store.is_ancestor(finalized, head):
             # the next epoch excludes this branch; if it does not, more than a third of the weight is faulty
             self._emit(Note("head is not on the finalized chain", {"head": head, "finalized": finalized}, "warning"))
@@ -489,6 +482,7 @@ class PosEngine:
             return
         self.tree.on_head_moved(self.marks[0] if self.marks else head, head)
         self.marks = marks
+        self.tree.reported_final = finalized
         self._emit(Forkchoice(*marks))
         if self.tree.prune():
             self.waiting.forget_through(self.tree.finalized().state.slot)
