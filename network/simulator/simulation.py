@@ -38,6 +38,7 @@ from evmesh.node.joining import Joining
 from evmesh.node.node import MakeSwitch, Node
 from evmesh.node.p2p.switch import Switch
 from evmesh.node.primitives.scalars import Address
+from evmesh.node.rpc.errors import SERVER_ERROR
 from evmesh.node.runtime.runtime import Runtime
 from evmesh.node.state.pinned import NotHere
 from evmesh.node.telemetry.logs import Log
@@ -350,6 +351,8 @@ class Simulation:
 
     async def ask(self, name: str, method: str, *params: Any) -> Any:
         """A node's answer to a JSON-RPC request. Raises RequestRefused."""
+        if name not in self.nodes:
+            raise RequestRefused(name, {"code": SERVER_ERROR, "message": "the node has stopped"})
         body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).encode()
         answer = json.loads(await self.nodes[name].rpc.dispatcher.call(body))
         if "error" in answer:

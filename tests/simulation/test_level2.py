@@ -245,3 +245,13 @@ def test_a_request_in_the_last_moment_leaves_no_warning(recwarn: pytest.Warnings
     del simulation
     gc.collect()
     assert [str(one.message) for one in recwarn if one.category is RuntimeWarning] == []
+
+
+def test_a_request_to_a_node_that_is_stopping_is_refused() -> None:
+    with Simulation(seed=1) as simulation:
+        simulation.start()
+        assert simulation.run_until_height(1)
+        simulation.world.machines["n0"].task.cancel()
+        simulation.begin("n0", simulation.ask("n0", "eth_blockNumber"))
+        simulation.run_for(1000)
+        assert simulation.refused == ["n0: -32000 the node has stopped"]
