@@ -56,7 +56,7 @@ def chosen_scenario(
             chosen = replace(chosen, remote_trouble=round(max(0.0, share - 0.3), 2))
     if until_ms is not None:
         return replace(chosen, until_ms=until_ms)
-    return replace(chosen, until_ms=max(chosen.until_ms, chosen.calm_ms + recovery_ms(chosen)))
+    return replace(chosen, until_ms=max(chosen.until_ms, chosen.calm_ms + recovery_ms(chosen, level)))
 
 
 def _drawn_hardfork(seed: int, before_ms: int) -> str:

@@ -285,6 +285,7 @@ class WiredSimulation(Simulation):
 class Level1Run(Level2Run):
     """A run of nodes on a wire."""
 
+    level = 1
     simulation: WiredSimulation
 
     def __init__(self, scenario: Scenario, trace_to: Callable[[str], object] | None = None) -> None:

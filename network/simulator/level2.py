@@ -40,6 +40,8 @@ KEPT_RECORDS: Final = 2
 """The records that amnesia leaves in a log: its creation, and the oldest message."""
 STOPPED_WITHIN_MS: Final = 500
 """Time for a node to stop before it is started again."""
+CONNECTING_DELAYS: Final = 10
+"""The trips over a link until two nodes have a lasting session, if both dial."""
 
 
 @dataclass(slots=True)
@@ -229,9 +231,11 @@ class FaultDriver:
         self._at(world.now_ms + STOPPED_WITHIN_MS, self._start_all)
 
     def _start_all(self) -> None:
-        """Whoever was dying of a full disk when it was emptied is down only now."""
+        """Start the nodes that are down, again and again: one that was dying when its fault ended can take long."""
         for name in self.simulation.names:
             self._start(name)
+        if self.world.now_ms < self.scenario.until_ms:
+            self._at(self.world.now_ms + STOPPED_WITHIN_MS, self._start_all)
 
     # ---- by hand
 
@@ -302,17 +306,20 @@ def blueprint_simulation(
     return Simulation(scenario.seed, blueprint=blueprint, links=links, trace_to=trace_to)
 
 
-def recovery_ms(scenario: Scenario) -> int:
+def recovery_ms(scenario: Scenario, level: int = 1) -> int:
     """How long after the calm every honest node may need to finalize a new block."""
     liars = len(scenario.faulty)
     if ENGINES[scenario.engine].in_slots:
         return (9 + 4 * liars) * scenario.slot_ms * scenario.slots_per_epoch + 8 * scenario.delay_ms
     # a node whose dials failed for long waits up to 15 s for the next
-    return 20_000 + 5_000 * liars + 14 * scenario.delay_ms
+    delays = 14 + (CONNECTING_DELAYS if level == 2 else 0)
+    return 20_000 + 5_000 * liars + delays * scenario.delay_ms
 
 
 class Level2Run:
     """A run of whole nodes. ``judged``: whether progress was asked for."""
+
+    level = 2
 
     def __init__(
         self,
@@ -374,7 +381,7 @@ class Level2Run:
     def _ask_for_progress(self, before: dict[str, int]) -> None:
         scenario = self.scenario
         within_ms = scenario.until_ms - scenario.calm_ms
-        if 3 * scenario.faulty_weight < scenario.total_weight and within_ms >= recovery_ms(scenario):
+        if 3 * scenario.faulty_weight < scenario.total_weight and within_ms >= recovery_ms(scenario, self.level):
             self.judged = True
             self.simulation.judge.check_progress(before, self.honest, 1, within_ms)
 

@@ -94,6 +94,25 @@ def test_a_kill_between_effects_strikes_after_as_many(begun: Any) -> None:
     assert simulation.height("n2") > 3
 
 
+def test_a_slow_node_that_dies_after_the_faults_have_ended_is_started_again(begun: Any) -> None:
+    """It dies after its last effect, and that one takes seconds."""
+    slow = fault("slow-node", 2900, 6000, work_ms=2600)
+    kill = fault("kill-between-effects", 5500, 6000, effects=1)
+    simulation, driver = begun(scenario("pos", slow, kill, calm_ms=6000, until_ms=30_000))
+    simulation.run_for(7_000)
+    assert driver._steered["n2"].mortal.dying
+    simulation.run_for(15_000)
+    assert simulation.world.machines["n2"].runs == 2
+    assert simulation.height("n2") >= simulation.height("n0") - 1
+
+
+@pytest.mark.parametrize("seed", [7104177, 7105108])
+def test_nodes_on_slow_links_get_time_to_connect(seed: int) -> None:
+    """All three must vote, and each message takes up to 1.5 s. The first block needs more than 41 s."""
+    result = run(2, chosen_scenario("bft", 2, seed, None, None, None))
+    assert (result.violation, result.judged_progress) == (None, True)
+
+
 def test_a_lost_disk_is_empty_and_filled_again(begun: Any) -> None:
     simulation, _ = begun(scenario("pos", fault("lost-disk", until_ms=3_100)))
     simulation.run_for(2_900)
