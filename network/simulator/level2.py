@@ -27,6 +27,7 @@ from evmesh.network.simulator.simulation import Simulation
 from evmesh.network.simulator.traffic import Traffic
 from evmesh.network.simulator.world import WORK_MS
 from evmesh.node.consensus.bft.messages import ChainDomain
+from evmesh.node.consensus.bft.settings import Timeouts
 from evmesh.node.consensus.engine import Engine
 from evmesh.node.consensus.signer import Secp256k1Key
 from evmesh.node.crypto.secp256k1 import address_of_private_key
@@ -40,8 +41,8 @@ KEPT_RECORDS: Final = 2
 """The records that amnesia leaves in a log: its creation, and the oldest message."""
 STOPPED_WITHIN_MS: Final = 500
 """Time for a node to stop before it is started again."""
-CONNECTING_DELAYS: Final = 10
-"""The trips over a link until two nodes have a lasting session, if both dial."""
+DELAYS_A_ROUND: Final = 6
+"""The length of a failing bft round on slow links: three messages, and three timeouts of at most a delay."""
 
 
 @dataclass(slots=True)
@@ -311,9 +312,11 @@ def recovery_ms(scenario: Scenario, level: int = 1) -> int:
     liars = len(scenario.faulty)
     if ENGINES[scenario.engine].in_slots:
         return (9 + 4 * liars) * scenario.slot_ms * scenario.slots_per_epoch + 8 * scenario.delay_ms
+    # A connection keeps the order of its messages, so most of them take nearly the longest delay. Then rounds fail
+    # until the timeouts have grown to it.
+    failing_rounds = scenario.delay_ms // Timeouts().delta_ms if level == 2 else 0
     # a node whose dials failed for long waits up to 15 s for the next
-    delays = 14 + (CONNECTING_DELAYS if level == 2 else 0)
-    return 20_000 + 5_000 * liars + delays * scenario.delay_ms
+    return 20_000 + 5_000 * liars + (14 + DELAYS_A_ROUND * failing_rounds) * scenario.delay_ms
 
 
 class Level2Run:

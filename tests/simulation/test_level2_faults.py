@@ -106,9 +106,9 @@ def test_a_slow_node_that_dies_after_the_faults_have_ended_is_started_again(begu
     assert simulation.height("n2") >= simulation.height("n0") - 1
 
 
-@pytest.mark.parametrize("seed", [7104177, 7105108])
-def test_nodes_on_slow_links_get_time_to_connect(seed: int) -> None:
-    """All three must vote, and each message takes up to 1.5 s. The first block needs more than 41 s."""
+@pytest.mark.parametrize("seed", [7104177, 7105108, 9300135])
+def test_bft_gets_time_for_its_timeouts_to_outgrow_slow_links(seed: int) -> None:
+    """Each working node must vote, and a message takes up to 1.5 s. So a block needs many rounds."""
     result = run(2, chosen_scenario("bft", 2, seed, None, None, None))
     assert (result.violation, result.judged_progress) == (None, True)
 
