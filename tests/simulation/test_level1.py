@@ -61,6 +61,12 @@ def test_drawn_seeds_in_which_small_blocks_get_a_head_start(monkeypatch: pytest.
     assert sum(early) >= BLOCK, "only some scenarios have transactions"
 
 
+def test_bft_goes_on_if_the_votes_that_ended_a_round_are_lost() -> None:
+    """n2 leaves a round by a precommit of n1, without one of its own. Then n1 loses its disk, and all restart."""
+    result = run(1, chosen_scenario("bft", 1, 9200117, None, None, None))
+    assert (result.violation, result.judged_progress) == (None, True)
+
+
 def with_a_long_split(engine: str, seed: int) -> Scenario:
     """A drawn scenario in which two halves are apart for many epochs. Drawn splits end before a half could finalize."""
     drawn = drawn_scenario(engine, seed, 4, 120_000)

@@ -219,6 +219,28 @@ def test_r5_waits_for_the_precommit_timer_even_after_nil_quorum():
     assert bench.timers[TimerKey("propose", 1, 1)] == 1250
 
 
+def test_r2_and_r5_do_not_wait_for_a_validator_that_has_left_the_round():
+    """It never votes in this round, and after a restart it no longer has the votes that made it leave."""
+    bench = Bench()
+    bench.fire("propose", 0)
+    bench.hear(*bench.prevotes(0, None, (1,)), *bench.precommits(0, None, (1,)))
+    assert TimerKey("prevote", 1, 0) not in bench.timers
+    bench.hear(*bench.prevotes(1, None, (2,)))
+    assert bench.machine.round == 0
+    assert TimerKey("prevote", 1, 0) in bench.timers
+    assert TimerKey("precommit", 1, 0) not in bench.timers
+    bench.fire("prevote", 0)
+    assert TimerKey("precommit", 1, 0) in bench.timers
+
+
+def test_r2_counts_a_validator_once_if_it_has_voted_in_this_round_and_in_later_ones():
+    bench = Bench()
+    bench.fire("propose", 0)
+    for round_number in range(3):
+        bench.hear(*bench.prevotes(round_number, None, (1,)))
+    assert TimerKey("prevote", 1, 0) not in bench.timers
+
+
 def test_r6_decides_and_waits_the_block_interval():
     bench = Bench()
     block = bench.block(b"b")
