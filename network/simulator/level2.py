@@ -232,7 +232,7 @@ class FaultDriver:
         self._at(world.now_ms + STOPPED_WITHIN_MS, self._start_all)
 
     def _start_all(self) -> None:
-        """Start the nodes that are down, again and again: one that was dying when its fault ended can take long."""
+        """Start the nodes that are down, and repeat until the run ends: a slow node can die long after its fault."""
         for name in self.simulation.names:
             self._start(name)
         if self.world.now_ms < self.scenario.until_ms:
@@ -313,7 +313,7 @@ def recovery_ms(scenario: Scenario, level: int = 1) -> int:
     if ENGINES[scenario.engine].in_slots:
         return (9 + 4 * liars) * scenario.slot_ms * scenario.slots_per_epoch + 8 * scenario.delay_ms
     # A connection keeps the order of its messages, so most of them take nearly the longest delay. Then rounds fail
-    # until the timeouts have grown to it.
+    # until the timeouts are as long as that delay.
     failing_rounds = scenario.delay_ms // Timeouts().delta_ms if level == 2 else 0
     # a node whose dials failed for long waits up to 15 s for the next
     return 20_000 + 5_000 * liars + (14 + DELAYS_A_ROUND * failing_rounds) * scenario.delay_ms

@@ -62,7 +62,7 @@ def test_drawn_seeds_in_which_small_blocks_get_a_head_start(monkeypatch: pytest.
 
 
 def test_bft_goes_on_if_the_votes_that_ended_a_round_are_lost() -> None:
-    """n2 leaves a round by a precommit of n1, without one of its own. Then n1 loses its disk, and all restart."""
+    """n2 leaves a round without a precommit. All restart, and n1 does not vote, because it has lost its disk."""
     result = run(1, chosen_scenario("bft", 1, 9200117, None, None, None))
     assert (result.violation, result.judged_progress) == (None, True)
 

@@ -149,7 +149,7 @@ class RoundMachine:
         if evidence is not None:
             self._convict(evidence)
         # no rule reads the votes of the current round before they are a quorum
-        if vote.round != self.round or self.votes.quorum_is_through(vote.kind, vote.round):
+        if vote.round != self.round or self.votes.quorum_has_voted(vote.kind, vote.round):
             self.evaluate()
 
     def on_message(self, message: Statement | Proposal) -> None:
@@ -326,7 +326,7 @@ class RoundMachine:
     def _rule_prevote_timer(self) -> bool:
         """R2."""
         key = ("prevote", self.round)
-        if key in self._once or not self.votes.quorum_is_through(Kind.PREVOTE, self.round):
+        if key in self._once or not self.votes.quorum_has_voted(Kind.PREVOTE, self.round):
             return False
         self._once[key] = None
         self._set_timer("prevote")
@@ -365,7 +365,7 @@ class RoundMachine:
     def _rule_precommit_timer(self) -> bool:
         """R5, in any step. Also after a quorum of nil, so that the next proposer has time to learn the valid block."""
         key = ("precommit", self.round)
-        if key in self._once or not self.votes.quorum_is_through(Kind.PRECOMMIT, self.round):
+        if key in self._once or not self.votes.quorum_has_voted(Kind.PRECOMMIT, self.round):
             return False
         self._once[key] = None
         self._set_timer("precommit")

@@ -48,7 +48,6 @@ class VoteKeeper:
         self._ballots: dict[tuple[int, int], _Ballot] = {}
         self._round_voters: dict[int, dict[Address, None]] = {}
         self._round_weight: dict[int, int] = {}
-        self._latest_round: dict[Address, int] = {}
         self._history: dict[Address, list[Statement]] = {}
 
     def add(self, vote: Statement) -> Evidence | None:
@@ -89,7 +88,6 @@ class VoteKeeper:
             self.highest_round = vote.round
         if vote.validator not in voters:
             voters[vote.validator] = None
-            self._latest_round[vote.validator] = max(vote.round, self._latest_round.get(vote.validator, 0))
             self._round_weight[vote.round] = self._round_weight.get(vote.round, 0) + weight
 
     def _amnesia(self, vote: Statement) -> Evidence | None:
@@ -126,18 +124,18 @@ class VoteKeeper:
         ballot = self._ballots.get((round_number, kind))
         return ballot.weights.get(value, 0) if ballot else 0
 
-    def quorum_is_through(self, kind: Kind, round_number: int) -> bool:
-        """Whether the validators that have cast this vote, or have voted in a later round, are a quorum.
+    def quorum_has_voted(self, kind: Kind, round_number: int) -> bool:
+        """Whether a quorum has cast votes of this kind in this round, or any votes in later rounds.
 
-        A validator can leave a round without voting in it. Whoever waited for its vote there might wait for ever.
+        Later rounds count because a validator can leave a round without voting in it, and never returns.
         """
         if (round_number, kind) in self.quorums:
             return True
         if self.highest_round <= round_number:
             return False
-        through = {vote.validator: None for vote in self.voters(kind, round_number)}
-        through |= {validator: None for validator, latest in self._latest_round.items() if latest > round_number}
-        return self.validators.is_quorum(self.validators.weight_of_all(through))
+        voted = [vote.validator for vote in self.voters(kind, round_number)]
+        left = [one for later, voters in self._round_voters.items() if later > round_number for one in voters]
+        return self.validators.is_quorum(self.validators.weight_of_all(voted + left))
 
     def round_to_skip_to(self, current: int) -> int | None:
         """The highest round above ``current`` in which validators with at least a third of the weight have voted."""

@@ -82,7 +82,7 @@ class BlockTree:
         return last if is_higher else final
 
     def excludes_child_of(self, parent: bytes) -> bool:
-        """Whether the reported finalized block is on another branch than a new child of this block would be."""
+        """Whether a new child of ``parent`` would not descend from the reported finalized block."""
         final = self.reported_final
         return parent in self.blocks and final in self.blocks and not self.store.is_ancestor(final, parent)
 
