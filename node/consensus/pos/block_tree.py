@@ -9,7 +9,7 @@ from typing import Final
 
 from evmesh.node.consensus.pos.checkpoints import Checkpoint, Finality, first_slot
 from evmesh.node.consensus.pos.committees import Duties
-from evmesh.node.consensus.pos.fork_choice import BlockNode, ForkChoice, Refused, Weights
+from evmesh.node.consensus.pos.fork_choice import BlockNode, ForkChoice, LatestVote, Refused, Weights
 from evmesh.node.consensus.pos.messages import Attestation, SignedBlock
 from evmesh.node.consensus.pos.rules import BOOST_PERCENT, PosRules
 from evmesh.node.consensus.pos.state import ChainState, Transition
@@ -51,6 +51,10 @@ class BlockTree:
         """The longest branch that the head has left: its first block, and its length."""
         self._proposed: Counter[tuple[Address, int]] = Counter()
         """The number of blocks for each proposer and slot, so that triage need not walk the tree."""
+        self._latest: dict[int, Attestation] = {}
+        """The store's latest votes with their signatures, so that peers can get them."""
+        self._old_vote_epochs: dict[Address, int] = {}
+        """For each validator, the last epoch in which an old vote of it came outside a block."""
 
     def __contains__(self, root: object) -> bool:
         return root in self.blocks
@@ -138,6 +142,25 @@ class BlockTree:
         placeholder = self.rules.validators.addresses[0]
         return Attestation(slot, Hash32(head), state.justification.current, target, placeholder)
 
+    def is_old(self, vote: Attestation) -> bool:
+        """Whether a vote is older than the previous epoch."""
+        return vote.target.epoch + 1 < self.store.epoch
+
+    def old_votes(self) -> list[Attestation]:
+        """The old votes that still count, because their validators have not voted since."""
+        return [vote for vote in self._latest.values() if self.is_old(vote) and vote.head in self.blocks]
+
+    def wants_old(self, vote: Attestation) -> bool:
+        """Whether an old vote is newer than its validator's latest one, or contradicts it.
+
+        A validator gets one such vote per epoch. Else a liar could save up votes and move the head with each of them.
+        """
+        index = self.rules.index_of(vote.validator)
+        if index is None or self._old_vote_epochs.get(vote.validator) == self.store.epoch:
+            return False
+        latest = self._latest.get(index)
+        return latest is None or (vote.target.epoch >= latest.target.epoch and vote.data != latest.data)
+
     def _weights_of(self, justified: Checkpoint) -> Weights:
         # scaled so that the proposer boost, 40 % of a slot's weight, is an integer
         scale = 100 * self.rules.slots_per_epoch
@@ -179,13 +202,17 @@ class BlockTree:
                 continue
 
     def count(self, attestation: Attestation, in_block: bool = False) -> None:
-        """Count an attestation in the fork choice. Raises Refused."""
+        """Count an attestation in the fork choice, however old it is. Raises Refused."""
         index = self.rules.index_of(attestation.validator)
         target = attestation.target
-        self.store.check_attestation(attestation.at_slot, attestation.head, target, in_block)
+        if self.is_old(attestation) and not in_block:
+            self._old_vote_epochs[attestation.validator] = self.store.epoch
+        self.store.check_attestation(attestation.at_slot, attestation.head, target, in_block=True)
         if index is None or index not in self.duties(target.root, target.epoch).committee(attestation.at_slot):
             raise Refused("its signer is not in the slot's committee")
         self.store.count_votes([index], attestation.head, target.epoch)
+        if self.store.latest_votes.get(index) == LatestVote(target.epoch, attestation.head):
+            self._latest[index] = attestation
 
     def discard(self, validator: Address) -> None:
         """Ignore all votes of a validator that has voted twice."""

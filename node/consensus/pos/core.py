@@ -371,7 +371,7 @@ class PosEngine:
         try:
             self.tree.count(vote)
         except Refused as refusal:
-            if refusal.early and vote.target.epoch + 1 >= self.tree.store.epoch:
+            if refusal.early and not self.tree.is_old(vote):
                 self._uncounted.append(vote)
                 del self._uncounted[:-UNCOUNTED_MAX]
 

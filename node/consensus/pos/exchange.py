@@ -2,7 +2,7 @@
 
 A block whose parent is unknown waits here, and the node requests the parent by root. A node that lacks many blocks
 requests them by number (range_sync.py). Each status lists the validators whose votes a node has, so that peers can send
-the others.
+the others. A peer whose head is on another branch also gets the old votes that still count.
 """
 
 from __future__ import annotations
@@ -210,7 +210,15 @@ class Exchange:
             for vote in self._pool.votes(target).values()
             if not mask >> (rules.index_of(vote.validator) or 0) & 1
         ]
+        old = self._tree.old_votes()
+        if old and self._is_on_another_branch(status.head):
+            missing += old  # the status does not say whether the peer has them, but they can be why it disagrees
         return [SendTo(peer, vote) for vote in missing[: self._grant(peer, len(missing))]]
+
+    def _is_on_another_branch(self, root: bytes) -> bool:
+        store = self._tree.store
+        head = store.head()
+        return root in store and not store.is_ancestor(root, head) and not store.is_ancestor(head, root)
 
     def on_by_root(self, peer: bytes, request: GetBlocksByRoot) -> list[Effect]:
         """Send the requested blocks and their unfinalized ancestors that the peer lacks, parents first."""
