@@ -174,20 +174,28 @@ class FastSync:
 
     async def _find_pivot(self) -> Header:
         found: list[Header] = []
+        answered = False
 
         async def ask(peer: NodeId) -> bool:
+            nonlocal answered
             done = False
             while not done:
                 first, count = self._proof.next_request()
                 answer = await self._sources.ask(peer, HEADERS, encode_range(first, count), HEADER_BYTES_MAX)
                 done = await self._runtime.workers.run(self._judge_headers, answer, count)
+            answered = True
             header = self._proof.header
             if header is None or header.number < self._blocks_min:
                 return False
             found.append(header)
             return True
 
-        await self._sources.until_one(HEADERS, ask)
+        try:
+            await self._sources.until_one(HEADERS, ask)
+        except GivenUp:
+            if answered:
+                raise GivenUp(f"no peer can prove that block {self._blocks_min} or a later one is final") from None
+            raise
         pivot = found[0]
         self.pivots += 1
         self._target = pivot.number

@@ -245,6 +245,7 @@ def test_a_pivot_without_a_quorum_is_nobodys_fault_and_not_taken():
         assert not joiner.penalties
         assert joiner.chain.head.number == 0
         assert not joiner.sync.pieces
+        assert "no peer can prove that block 2 or a later one is final" in joiner.lines[-1]
         await cluster.stop()
 
     virtually(main())
