@@ -153,7 +153,7 @@ class BlockTree:
     def wants_old(self, vote: Attestation) -> bool:
         """Whether an old vote is newer than its validator's latest one, or contradicts it.
 
-        A validator gets one such vote per epoch. Else a liar could save up votes and move the head with each of them.
+        The node accepts one per validator and epoch, so that a liar cannot save up votes and move the head with each.
         """
         index = self.rules.index_of(vote.validator)
         if index is None or self._old_vote_epochs.get(vote.validator) == self.store.epoch:
@@ -207,6 +207,7 @@ class BlockTree:
         target = attestation.target
         if self.is_old(attestation) and not in_block:
             self._old_vote_epochs[attestation.validator] = self.store.epoch
+        # in_block only lifts the store's age limit; triage limits old votes instead
         self.store.check_attestation(attestation.at_slot, attestation.head, target, in_block=True)
         if index is None or index not in self.duties(target.root, target.epoch).committee(attestation.at_slot):
             raise Refused("its signer is not in the slot's committee")

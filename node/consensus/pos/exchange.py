@@ -212,7 +212,7 @@ class Exchange:
         ]
         old = self._tree.old_votes()
         if old and self._is_on_another_branch(status.head):
-            missing += old  # the status does not say whether the peer has them, but they can be why it disagrees
+            missing += old  # the peer may have chosen its branch because it lacks one of them
         return [SendTo(peer, vote) for vote in missing[: self._grant(peer, len(missing))]]
 
     def _is_on_another_branch(self, root: bytes) -> bool:
