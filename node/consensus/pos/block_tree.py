@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
 from evmesh.node.consensus.pos.checkpoints import Checkpoint, Finality, first_slot
 from evmesh.node.consensus.pos.committees import Duties
-from evmesh.node.consensus.pos.fork_choice import BlockNode, ForkChoice, LatestVote, Refused, Weights
+from evmesh.node.consensus.pos.fork_choice import BlockNode, ForkChoice, Refused, Weights
+from evmesh.node.consensus.pos.included_votes import IncludedVotes
 from evmesh.node.consensus.pos.messages import Attestation, SignedBlock
 from evmesh.node.consensus.pos.rules import BOOST_PERCENT, PosRules
 from evmesh.node.consensus.pos.state import ChainState, Transition
@@ -51,10 +53,7 @@ class BlockTree:
         """The longest branch that the head has left: its first block, and its length."""
         self._proposed: Counter[tuple[Address, int]] = Counter()
         """The number of blocks for each proposer and slot, so that triage need not walk the tree."""
-        self._latest: dict[int, Attestation] = {}
-        """The store's latest votes with their signatures, so that peers can get them."""
-        self._old_vote_epochs: dict[Address, int] = {}
-        """For each validator, the last epoch in which an old vote of it came outside a block."""
+        self._included = IncludedVotes()
 
     def __contains__(self, root: object) -> bool:
         return root in self.blocks
@@ -142,24 +141,10 @@ class BlockTree:
         placeholder = self.rules.validators.addresses[0]
         return Attestation(slot, Hash32(head), state.justification.current, target, placeholder)
 
-    def is_old(self, vote: Attestation) -> bool:
-        """Whether a vote is older than the previous epoch."""
-        return vote.target.epoch + 1 < self.store.epoch
-
-    def old_votes(self) -> list[Attestation]:
-        """The old votes that still count, because their validators have not voted since."""
-        return [vote for vote in self._latest.values() if self.is_old(vote) and vote.head in self.blocks]
-
-    def wants_old(self, vote: Attestation) -> bool:
-        """Whether an old vote is newer than its validator's latest one, or contradicts it.
-
-        The node accepts one per validator and epoch, so that a liar cannot save up votes and move the head with each.
-        """
-        index = self.rules.index_of(vote.validator)
-        if index is None or self._old_vote_epochs.get(vote.validator) == self.store.epoch:
-            return False
-        latest = self._latest.get(index)
-        return latest is None or (vote.target.epoch >= latest.target.epoch and vote.data != latest.data)
+    def blocks_of_old_votes(self) -> set[Hash32]:
+        """The blocks that a peer needs to count the same old votes: those that include them, and their heads."""
+        old = [(root, vote.head) for vote, root in self._included if self.store.is_old(vote.target.epoch)]
+        return {root for pair in old for root in pair if root in self.blocks}
 
     def _weights_of(self, justified: Checkpoint) -> Weights:
         # scaled so that the proposer boost, 40 % of a slot's weight, is an integer
@@ -172,6 +157,15 @@ class BlockTree:
         return Weights({index: weight * scale for index, weight in balances.items()}, total * BOOST_PERCENT)
 
     # --- writes ------------------------------------------------------------------------------------
+
+    def tick(self, slot: int) -> None:
+        """Advance to the start of ``slot``. An old vote gives way to its validator's latest vote in a block."""
+        epoch = self.store.epoch
+        self.store.tick(slot)
+        if self.store.epoch > epoch:
+            self.store.forget_old_votes()
+            counted, index_of = self.store.latest_votes, self.rules.index_of
+            self._count_included([vote for vote, _ in self._included if index_of(vote.validator) not in counted])
 
     def check(self, signed: SignedBlock) -> ChainState:
         """The state after a block whose parent is in the tree. Raises Refused or InvalidTransition."""
@@ -195,25 +189,22 @@ class BlockTree:
         for slashing in signed.body.slashings:
             if isinstance(slashing.first, Attestation):
                 self.discard(slashing.validator)
-        for attestation in signed.body.attestations:
-            try:
+        self._included.add(signed)
+        self._count_included(signed.body.attestations)
+
+    def _count_included(self, attestations: Iterable[Attestation]) -> None:
+        for attestation in attestations:
+            with suppress(Refused):
                 self.count(attestation, in_block=True)
-            except Refused:
-                continue
 
     def count(self, attestation: Attestation, in_block: bool = False) -> None:
-        """Count an attestation in the fork choice, however old it is. Raises Refused."""
+        """Count an attestation in the fork choice. Raises Refused."""
         index = self.rules.index_of(attestation.validator)
         target = attestation.target
-        if self.is_old(attestation) and not in_block:
-            self._old_vote_epochs[attestation.validator] = self.store.epoch
-        # in_block only lifts the store's age limit; triage limits old votes instead
-        self.store.check_attestation(attestation.at_slot, attestation.head, target, in_block=True)
+        self.store.check_attestation(attestation.at_slot, attestation.head, target, in_block)
         if index is None or index not in self.duties(target.root, target.epoch).committee(attestation.at_slot):
             raise Refused("its signer is not in the slot's committee")
         self.store.count_votes([index], attestation.head, target.epoch)
-        if self.store.latest_votes.get(index) == LatestVote(target.epoch, attestation.head):
-            self._latest[index] = attestation
 
     def discard(self, validator: Address) -> None:
         """Ignore all votes of a validator that has voted twice."""
@@ -238,8 +229,9 @@ class BlockTree:
         for root in dropped:
             self.blocks.pop(root, None)
         if dropped:
-            kept = (block.signed for block in self.blocks.values() if block.signed is not None)
+            kept = [block.signed for block in self.blocks.values() if block.signed is not None]
             self._proposed = Counter((signed.validator, signed.at_slot) for signed in kept)
+            self._included = IncludedVotes(kept)
         if self._abandoned_root not in self.blocks:
             self._abandoned_blocks = 0
         return dropped

@@ -196,7 +196,7 @@ class PosEngine:
                 self._replay(block, seal)
         for slashing in self.pool.restored(event.evidence):
             self._on_evidence(slashing)
-        self._tree.store.tick(slot)
+        self._tree.tick(slot)
         self._move_marks()
         self._duty_slot = self._attested_slot = slot if self._past_attesting(slot) else slot - 1
         self._set_slot_timers(slot)
@@ -259,7 +259,7 @@ class PosEngine:
 
     def _catch_up_clock(self, slot: int) -> None:
         epoch = self.tree.store.epoch
-        self.tree.store.tick(slot)
+        self.tree.tick(slot)
         if self.tree.store.epoch > epoch:
             self.pool.forget_before(self.tree.store.epoch)
         self._count_waiting()
@@ -371,7 +371,7 @@ class PosEngine:
         try:
             self.tree.count(vote)
         except Refused as refusal:
-            if refusal.early and not self.tree.is_old(vote):
+            if refusal.early and not self.tree.store.is_old(vote.target.epoch):
                 self._uncounted.append(vote)
                 del self._uncounted[:-UNCOUNTED_MAX]
 
@@ -449,7 +449,7 @@ class PosEngine:
     def _insert(self, held: Executing) -> None:
         signed, root = held.signed, held.signed.block.hash
         slot = self.rules.slot_at(self._at.wall_ms)
-        self.tree.store.tick(slot)
+        self.tree.tick(slot)
         # no proposer boost if the block's execution ended in a later slot
         timely = held.timely and signed.at_slot == self.tree.store.slot
         try:

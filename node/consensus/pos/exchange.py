@@ -2,7 +2,7 @@
 
 A block whose parent is unknown waits here, and the node requests the parent by root. A node that lacks many blocks
 requests them by number (range_sync.py). Each status lists the validators whose votes a node has, so that peers can send
-the others. A peer whose head is on another branch also gets the old votes that still count.
+the others. Old votes only travel in blocks.
 """
 
 from __future__ import annotations
@@ -175,7 +175,7 @@ class Exchange:
             self._heads[peer] = status.head
         effects = self._votes_for(peer, status)
         if status.head in self._tree:
-            return effects
+            return effects + self._old_votes_for(peer, status.head)
         far_ahead = status.head_number > self._tree.head().header.number + ANCESTORS_MAX
         # after an even split no peer is far ahead, but its branch may be too long to fetch by root
         if far_ahead or waiting.is_full or status.finalized_number > self._tree.finalized().header.number:
@@ -210,15 +210,21 @@ class Exchange:
             for vote in self._pool.votes(target).values()
             if not mask >> (rules.index_of(vote.validator) or 0) & 1
         ]
-        old = self._tree.old_votes()
-        if old and self._is_on_another_branch(status.head):
-            missing += old  # the peer may have chosen its branch because it lacks one of them
         return [SendTo(peer, vote) for vote in missing[: self._grant(peer, len(missing))]]
 
-    def _is_on_another_branch(self, root: bytes) -> bool:
+    def _old_votes_for(self, peer: bytes, their_head: bytes) -> list[Effect]:
+        """Send the side blocks of old votes to a peer on another branch: it may be there because it lacks one."""
         store = self._tree.store
+        roots = self._tree.blocks_of_old_votes()
+        if not roots:
+            return []
         head = store.head()
-        return root in store and not store.is_ancestor(root, head) and not store.is_ancestor(head, root)
+        if store.is_ancestor(head, their_head) or store.is_ancestor(their_head, head):
+            return []
+        # nodes request each other's heads with all ancestors anyway
+        side = sorted(root for root in roots if not any(store.is_ancestor(root, tip) for tip in (head, their_head)))
+        side = side[: self._grant(peer, len(side))]
+        return [SendStored(peer, tuple(side))] if side else []
 
     def on_by_root(self, peer: bytes, request: GetBlocksByRoot) -> list[Effect]:
         """Send the requested blocks and their unfinalized ancestors that the peer lacks, parents first."""

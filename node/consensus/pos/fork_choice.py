@@ -199,6 +199,10 @@ class ForkChoice:
 
     # --- votes -------------------------------------------------------------------------------------
 
+    def is_old(self, target_epoch: int) -> bool:
+        """Whether a vote for this epoch is older than the previous epoch."""
+        return target_epoch + 1 < self.epoch
+
     def check_attestation(self, slot: int, head: bytes, target: Checkpoint, in_block: bool = False) -> None:
         """Check whether an attestation of ``slot`` may be counted now. Raises Refused.
 
@@ -207,7 +211,7 @@ class ForkChoice:
         epoch = target.epoch
         if epoch != epoch_of(slot, self.slots_per_epoch):
             raise Refused("its target is not of its slot's epoch")
-        if not in_block and epoch + 1 < self.epoch:
+        if not in_block and self.is_old(epoch):
             raise Refused(f"target epoch {epoch} is too old; now is {self.epoch}")
         if head not in self.nodes:
             raise Refused("its head is not known", early=True)
@@ -231,6 +235,10 @@ class ForkChoice:
 
     def _replaces(self, target_epoch: int, latest: LatestVote) -> bool:
         return target_epoch > latest.epoch
+
+    def forget_old_votes(self) -> None:
+        """Stop counting old votes. The specification has no such step (included_votes.py)."""
+        self.latest_votes = {index: vote for index, vote in self.latest_votes.items() if not self.is_old(vote.epoch)}
 
     def discard_equivocators(self, validators: Iterable[int]) -> None:
         """Ignore all votes of these validators from now on."""

@@ -86,8 +86,8 @@ def triage_vote(vote: Attestation, tree: BlockTree, pool: StatementPool) -> Tria
         return Triage(False, "target is not of the slot's epoch", hostile=True)
     if vote.at_slot > tree.store.slot + SLOTS_AHEAD_MAX:
         return Triage(False, "slot in the future")
-    if tree.is_old(vote):
-        return WANTED if tree.wants_old(vote) else Triage(False, "target epoch is past")
+    if tree.store.is_old(vote.target.epoch):
+        return Triage(False, "target epoch is past")
     if vote.validator in pool.evidence and vote.validator in pool.votes(vote.target.epoch):
         return Triage(False, "its signer is convicted")
     return Triage(False, "vote already held") if pool.knows(vote) else WANTED

@@ -1,20 +1,24 @@
-"""The last vote of a validator that is gone: it still counts, so nodes that disagree about the head exchange it."""
+"""The last vote of a validator that is gone. Nodes only agree on the head if all of them count it, or none."""
 
 from dataclasses import replace
 
-from evmesh.node.consensus.engine import MessageReceived, SendTo
-from evmesh.node.consensus.pos.messages import Attestation
+from evmesh.node.consensus.engine import MessageReceived, SendStored
+from evmesh.node.consensus.pos.fork_choice import LatestVote
+from evmesh.node.consensus.pos.messages import Attestation, Body, SignedBlock
+from evmesh.node.consensus.pos.seals import decode_seal
 from tests.unit.consensus.pos.net import Net, shared_keys
-from tests.unit.consensus.pos.scenes import rules, signed
+from tests.unit.consensus.pos.scenes import block_of, rules, signed
 
 PEER = bytes(32)
+SPLIT_BEFORE_A_PROPOSAL = 28
+"""After a split in this second, node 0 is the proposer two slots after its last vote."""
 
 
-def net_after_a_death_in_a_split():
+def net_after_a_death_in_a_split(split_at=11):
     """Four validators in two halves. Only node 2 has the last vote of node 0, and no block has it."""
     chain = rules(4, 2)
     net = Net(chain, shared_keys(chain, 4)).start()
-    net.run(11)
+    net.run(split_at)
     net.cut = lambda one, other: one.name % 2 != other.name % 2
     net.run(1)
     net.nodes[0].stop()
@@ -22,67 +26,87 @@ def net_after_a_death_in_a_split():
     return net
 
 
-def last_vote(node):
-    return next(one for one in reversed(node.log) if isinstance(one, Attestation))
+def last_vote(net):
+    return [one for one in net.nodes[0].log if isinstance(one, Attestation)][-1]
 
 
-def heal_without_old_votes(net):
-    """Until all nodes have both branches."""
-    send, vote = net.send, last_vote(net.nodes[0])
-    net.send = lambda sender, peer, message: message == vote or send(sender, peer, message)
-    net.cut = lambda one, other: False
-    net.run(4)
+def counted_vote(net, node):
+    return node.engine.tree.store.latest_votes.get(net.rules.index_of(last_vote(net).validator))
 
 
-def later_vote(net, node, slot):
-    """What the dead validator could have signed in the epoch of this slot, for the head that this node had then."""
-    tree, validator = node.engine.tree, net.nodes[0].keys[0]
-    duties = tree.duties(node.head, net.rules.epoch(slot))
-    slot = next(one for one in (slot, slot + 1) if net.rules.index_of(validator) in duties.committee(one))
-    return signed(replace(tree.vote(tree.store.ancestor(node.head, slot), slot), validator=validator), net.rules)
+def give_node_2_a_side_block_with_the_last_vote(net):
+    """Node 0's key has signed the block, which arrives too late to be built on."""
+    vote, tree = last_vote(net), net.nodes[2].engine.tree
+    body = Body(vote.at_slot + 2, vote.validator, (vote,), ())
+    block = block_of(net.rules, tree.blocks[vote.head].header, body)
+    net.nodes[2].feed(MessageReceived(net.at, PEER, signed(SignedBlock(block, body), net.rules)))
+    net.run(2)
+    assert block.hash in tree
+    assert not tree.store.is_ancestor(block.hash, net.nodes[2].head)
+    return block.hash
 
 
-def test_three_of_four_finalize_after_the_fourth_has_died_in_a_split():
-    net = net_after_a_death_in_a_split()
+def finalizes_after_healing(net):
     before = {node.finalized for node in net.nodes}
     net.cut = lambda one, other: False
     net.run(30)
-    assert not before & {node.finalized for node in net.nodes[1:]}
+    return not before & {node.finalized for node in net.nodes[1:]}
 
 
-def test_only_a_peer_on_another_branch_gets_old_votes():
+def test_three_of_four_finalize_after_the_fourth_has_died_in_a_split():
+    assert finalizes_after_healing(net_after_a_death_in_a_split())
+
+
+def test_three_of_four_finalize_if_only_a_side_block_has_the_last_vote_of_the_fourth():
+    net = net_after_a_death_in_a_split(SPLIT_BEFORE_A_PROPOSAL)
+    give_node_2_a_side_block_with_the_last_vote(net)
+    assert finalizes_after_healing(net)
+
+
+def test_an_old_vote_gives_way_to_the_latest_one_in_a_block():
     net = net_after_a_death_in_a_split()
-    heal_without_old_votes(net)
-    holder, other = net.nodes[2].engine, net.nodes[1].engine
-
-    def sends_it_for(head):
-        status = replace(other.exchange.status(), head=head)
-        return SendTo(PEER, last_vote(net.nodes[0])) in holder.handle(MessageReceived(net.at, PEER, status))
-
-    assert sends_it_for(net.nodes[1].head)
-    assert not sends_it_for(net.nodes[2].head)
-    assert not sends_it_for(holder.tree.head().header.parent_hash)
+    node, last = net.nodes[2], last_vote(net)
+    bodies = [block.signed.body for block in node.engine.tree.blocks.values() if block.signed]
+    included = [vote for body in bodies for vote in body.attestations if vote.validator == last.validator][-1]
+    assert included.target.epoch < last.target.epoch
+    assert counted_vote(net, node) == LatestVote(included.target.epoch, included.head)
 
 
-def test_a_liar_gets_one_old_vote_per_epoch():
+def test_a_liar_cannot_save_up_votes():
     net = net_after_a_death_in_a_split()
-    node = net.nodes[2]
-    first, second = later_vote(net, node, 14), later_vote(net, node, 16)
-    assert node.engine.triage(second).wanted
-    node.engine.handle(MessageReceived(net.at, PEER, first))
-    assert not node.engine.triage(second).wanted
-    node.engine.handle(MessageReceived(net.at, PEER, second))
-    assert first in node.engine.tree.old_votes()
-
-    net.run(2)
-    assert node.engine.triage(second).wanted
-    assert not node.engine.triage(first).wanted
-    assert not node.engine.triage(last_vote(net.nodes[0])).wanted
+    assert not net.nodes[1].engine.triage(last_vote(net)).wanted
 
 
-def test_an_old_vote_that_contradicts_the_latest_one_convicts():
+def test_only_a_peer_on_another_branch_gets_the_side_block():
+    net = net_after_a_death_in_a_split(SPLIT_BEFORE_A_PROPOSAL)
+    side_block = give_node_2_a_side_block_with_the_last_vote(net)
+    holder, other = net.nodes[2], net.nodes[1]
+    for block, seal in other.canonical()[1:]:
+        holder.feed(MessageReceived(net.at, PEER, decode_seal(block, seal)[0]))
+    net.run(0.5)
+
+    def blocks_sent_for(head):
+        status = replace(other.engine.exchange.status(), head=head)
+        effects = holder.engine.handle(MessageReceived(net.at, PEER, status))
+        return [root for effect in effects if isinstance(effect, SendStored) for root in effect.hashes]
+
+    assert blocks_sent_for(other.engine.tree.head().header.parent_hash) == [side_block]
+    assert not blocks_sent_for(holder.head)
+    assert not blocks_sent_for(holder.engine.tree.head().header.parent_hash)
+
+
+def test_a_peer_also_needs_the_head_of_an_old_vote():
+    net = net_after_a_death_in_a_split(SPLIT_BEFORE_A_PROPOSAL)
+    side_block = give_node_2_a_side_block_with_the_last_vote(net)
+    assert {side_block, last_vote(net).head} <= net.nodes[2].engine.tree.blocks_of_old_votes()
+
+
+def test_a_vote_goes_with_its_block_when_finality_prunes_the_tree():
     net = net_after_a_death_in_a_split()
-    node, vote = net.nodes[2], last_vote(net.nodes[0])
-    other = signed(replace(vote, head=vote.source.root), net.rules)
-    node.feed(MessageReceived(net.at, PEER, other))
-    assert node.convicted == [(vote.validator, "double vote")]
+
+    def has_a_vote_of_node_0():
+        return any(vote.validator in net.nodes[0].keys for vote, _ in net.nodes[2].engine.tree._included)
+
+    assert has_a_vote_of_node_0()
+    assert finalizes_after_healing(net)
+    assert not has_a_vote_of_node_0()
