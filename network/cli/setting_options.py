@@ -56,7 +56,10 @@ _OPTIONS: Final[dict[str, dict[str, Any]]] = {
         "help": "Another client that executes the blocks of this node (Engine API); repeat for several.",
     },
     "jwt-secret": {"type": _PATH, "help": "The file with the secret of these clients."},
-    "consensus": {"help": "pos (default), bft, or instant (one node)."},
+    "consensus": {
+        "help": "pos, bft, or instant (one node). Default: pos, but bft with --dev or a block time below a second, "
+        "and instant with --dev --nodes 1."
+    },
     "slots-per-epoch": {"type": int, "help": "Under pos (default 2)."},
     "dev": {"is_flag": True, "help": "Like anvil: blocks on demand, anvil_setBalance, evm_revert, …."},
     "no-mining": {"is_flag": True, "help": "With --dev: only make blocks on evm_mine."},
