@@ -26,6 +26,7 @@ from evmesh.node.consensus.pos.range_sync import RangeSync
 from evmesh.node.consensus.pos.state import ChainState, InvalidTransition, Transition
 from evmesh.node.consensus.pos.statement_pool import StatementPool
 from tests.simulation import pos_scenarios as scenarios
+from tests.simulation import test_level2_lost_validator as lost_validator
 from tests.simulation.mutant import Mutant
 from tests.unit.consensus.pos import test_codec, test_engine, test_fork_choice, test_state, test_statements
 
@@ -333,6 +334,11 @@ MUTANTS = [
         "no votes pulled",
         ((Exchange, "_votes_for", _empty),),
         test_state.test_a_status_is_answered_with_the_votes_it_lacks,
+    ),
+    Mutant(
+        "old votes count although no block includes them",
+        ((ForkChoice, "forget_old_votes", _nothing),),
+        lost_validator.test_pos_finalizes_although_only_one_side_has_heard_the_last_vote,
     ),
     Mutant(
         "blocks forgotten at boot",
