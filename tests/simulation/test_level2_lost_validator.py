@@ -39,7 +39,7 @@ def split_kill_and_heal(seed, engine, weights):
 
 
 def test_pos_finalizes_although_only_one_side_has_heard_the_last_vote():
-    """About one seed in a hundred gets there. A mutant in pos_mutants.py shows that one of these still does."""
+    """These seeds stall if nodes count old votes that no block includes. A mutant in pos_mutants.py checks that."""
     for seed in (191, 196, 238):
         split_kill_and_heal(seed, "pos", VALIDATORS)
 
