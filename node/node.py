@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Final
 
 from evmesh.node.chain.chain import Chain
@@ -18,6 +19,7 @@ from evmesh.node.chain.pinned_facts import PinnedFacts
 from evmesh.node.config import ConfigError, NodeConfig
 from evmesh.node.consensus.assembly import bft_codec, bft_driver, instant_driver, pos_driver
 from evmesh.node.consensus.bft.messages import ChainDomain
+from evmesh.node.consensus.decided_log import log_decision
 from evmesh.node.consensus.doors import ChainDoor
 from evmesh.node.consensus.driver import ConsensusDriver
 from evmesh.node.consensus.engine import Engine
@@ -158,6 +160,7 @@ class Node:
             self.ledger.queue.on_added = self._on_order
             self.ledger.on_dropped = lambda order: self.pool.drop(order.hash if isinstance(order, Drop) else None)
             self.ledger.on_undone = self._on_undone
+            self.driver.log_decided = partial(log_decision, self.log, self.ledger, self.chain)
         self._journal = (
             PoolJournal(pool_file, self.pool, self.chain, runtime.workers, log) if pool_file is not None else None
         )

@@ -112,6 +112,8 @@ class Ledger:
         """Called when users drop waiting transactions."""
         self.on_undone: Callable[[], None] = lambda: None
         """Called after a decision that went back to an earlier block or dropped transactions."""
+        self.blocks_made: list[tuple[Header, int]] = []
+        """The blocks of the latest decision since the start, each with its number of transactions."""
         self.queue = OrderQueue()
         self._intervals = Intervals(self.queue, runtime.clock)
         self.head, self.position = self._open()
@@ -420,6 +422,7 @@ class Ledger:
             await self._chain.forkchoice_updated(block.hash, block.hash, block.hash, {}, step)
             self._intervals.on_decision(taken.block.number, self.position, position)
             self.head, self.position = taken.block.header, position
+            self.blocks_made = [(made.header, len(made.transactions)) for made in taken.content.blocks]
             self._headers.put(self.head.number, self.head)
             self._possible.clear()
         for order in outcome.dropped:

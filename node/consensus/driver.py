@@ -20,6 +20,7 @@ from typing import Final, Protocol
 
 from evmesh.node.chain.head import ForkchoiceError
 from evmesh.node.consensus.block_jobs import BlockJobs
+from evmesh.node.consensus.decided_log import log_block
 from evmesh.node.consensus.doors import ChainDoor
 from evmesh.node.consensus.engine import (
     BLOCK_TIMERS,
@@ -79,7 +80,7 @@ from evmesh.node.runtime.task_scope import TaskScope
 from evmesh.node.runtime.wakeup import Wakeup
 from evmesh.node.telemetry.logs import Log
 from evmesh.node.txpool.pool import TxPool
-from evmesh.node.types.blocks import Header
+from evmesh.node.types.blocks import Block, Header
 
 SMALL_BYTES_MAX: Final = 512
 DECODE_ASIDE_BYTES: Final = 256 * 1024
@@ -129,6 +130,8 @@ class ConsensusDriver:
         self.on_peer_height: Callable[[NodeId, int], None] = lambda peer, height: None
         """Called with the height that a peer reports in its status. Sync uses it."""
         self.on_decided: Callable[[Header], None] = lambda header: None
+        self.log_decided: Callable[[Block, int], None] = partial(log_block, log)
+        """Called with each decided block and its round."""
         self.sender = Sender(codec, chain, switch)
         self.block_jobs = BlockJobs(chain, pool, runtime.clock, self._now, proposer or ProposerSettings(), validators)
         self.syncing: Callable[[], dict[str, int] | None] = lambda: None
@@ -429,15 +432,7 @@ class ConsensusDriver:
         self._seconds_ahead = self._chain.seconds_ahead(self._chain.head)
         if self._signer is not None:
             self._signer.decided(header.number)
-        self._log.info(
-            "block decided",
-            height=header.number,
-            hash=block_hash,
-            round=effect.round,
-            transactions=len(effect.block.transactions),
-            gas_used=header.gas_used,
-            state_root=header.state_root,
-        )
+        self.log_decided(effect.block, effect.round)
         self.on_decided(header)
         # after an empty block, only work that came meanwhile is worth another one
         hopeful = bool(effect.block.transactions) or self._work_is_new

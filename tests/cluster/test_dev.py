@@ -1,6 +1,10 @@
 """A network for development: blocks on demand, cheats and returns through any node, the same on all of them."""
 
+import json
+from contextlib import closing
 from pathlib import Path
+
+import pytest
 
 from evmesh.network.client import NodeClient
 from evmesh.network.cluster.byzantine import twin_record
@@ -110,6 +114,31 @@ def test_a_failed_call_shows_its_contracts_functions_and_lines(shell):
     finally:
         cluster.close()
         shell.run("down", cluster.name, "--remove", "--timeout", "3")
+
+
+@pytest.mark.parametrize("nodes", ["1", "4"])
+def test_the_log_shows_the_blocks_that_clients_see(shell, nodes):
+    with closing(shell.up("--dev", "--nodes", nodes, "--log-format", "json", block_time=None)) as cluster:
+        node = cluster.clients[0]
+
+        def logged(event):
+            lines = map(json.loads, cluster.run("logs", "n0")[1].splitlines())
+            return [line for line in lines if line["event"] == event]
+
+        mark = node.call("evm_snapshot")
+        cluster.json("send", "--to", "1")
+        node.call("anvil_mine", 3)
+        blocks = [node.block(1), node.block(4)]
+        node.call("evm_revert", mark)
+        wait_until(lambda: len(logged("decision without a block")) >= 2, 10, "the line for the return")
+
+        lines = logged("block decided")
+        assert [(one["height"], one["hash"], one["state_root"]) for one in (lines[0], lines[-1])] == [
+            (int(block["number"], 16), block["hash"], block["stateRoot"]) for block in blocks
+        ]
+        assert [(one["transactions"], one["gas_used"]) for one in (lines[0], lines[-1])] == [(1, 21_000), (0, 0)]
+        returned = logged("decision without a block")[-1]
+        assert (returned["head"], returned["decision"]) == (0, lines[-1]["decision"] + 1)
 
 
 def test_a_node_of_a_development_network_can_have_a_twin(shell):
