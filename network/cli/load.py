@@ -38,9 +38,10 @@ from evmesh.network.load.generator import Pace, Target
 from evmesh.network.load.plot import Mark, plot
 from evmesh.network.load.report import Latency, Report
 from evmesh.network.load.run import carry_out
-from evmesh.network.load.workloads import KINDS, Stage
+from evmesh.network.load.workloads import FEES, KINDS, Stage
 from evmesh.network.provision import funded_accounts
 from evmesh.network.user_files import writing
+from evmesh.node.primitives.scalars import GWEI
 
 RATE_MAX = 5000.0
 _LESS_LOAD = "try a lower --rate or more --senders"
@@ -281,6 +282,12 @@ def _show(out: Output, report: Report) -> None:
     )
     for reason, count in _grouped(report.refusals):
         out.line(f"refused {count} times: {reason}")
+    if report.expensive_blocks:
+        out.line(
+            f"warning: the base fee was above the load's {FEES.max_fee_per_gas // GWEI:,} gwei in "
+            f"{report.expensive_blocks} of the blocks, so transactions had to wait. It rises while blocks are more "
+            "than half full: lower --rate, or start the network with a higher --gas-limit"
+        )
     if report.was_late:
         out.line(
             f"warning: the load generator was late ({_time(report.start_late_ms.p99)} for one in a hundred): "

@@ -28,6 +28,7 @@ class SeenBlock:
     gas_used: int
     transactions: tuple[str, ...]
     seen: float
+    base_fee: int = 0
 
 
 class ChainWatch:
@@ -133,4 +134,5 @@ def _read(block: dict[str, Any]) -> SeenBlock:
         int(block["gasUsed"], 16),
         tuple(block["transactions"]),
         time.monotonic(),
+        int(block.get("baseFeePerGas") or "0x0", 16),
     )

@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from evmesh.network.load.chain_watch import ChainWatch
 from evmesh.network.load.generator import Shot
+from evmesh.network.load.workloads import FEES
 from evmesh.node.primitives.frozen import frozen
 
 QUANTILES: Final = {"p50": 0.5, "p90": 0.9, "p95": 0.95, "p99": 0.99}
@@ -108,6 +109,8 @@ class Report:
     start_late_ms: Latency
     nodes: tuple[NodeShare, ...]
     timeline: tuple[Second, ...] = field(repr=False)
+    expensive_blocks: int = 0
+    """The number of blocks whose base fee was higher than the load pays."""
 
     @property
     def refused(self) -> int:
@@ -157,6 +160,7 @@ def make_report(
     final = [fate for fate in accepted if fate.final is not None]
     last = max((fate.included for fate in included if fate.included is not None), default=began)
     length = max(last - began, 0.001)
+    waited_until = last if len(included) == len(accepted) else math.inf
     names = dict.fromkeys(shot.hash for shot in shots)
     # the kinds in the order of their first transaction
     kinds = tuple(dict.fromkeys(shot.kind for shot in shots))
@@ -180,6 +184,7 @@ def make_report(
         start_late_ms=Latency.of([max(0.0, shot.started - shot.due) for shot in shots if shot.started]),
         nodes=tuple(_share(index, watch, fates, names, began, last, length) for index, watch in enumerate(watches)),
         timeline=tuple(_timeline(fates, began)),
+        expensive_blocks=max((_count_expensive(watch, began, waited_until) for watch in watches), default=0),
     )
 
 
@@ -195,6 +200,12 @@ def _gas(watch: ChainWatch, names: dict[str, None], began: float, last: float) -
         block.gas_used
         for block in watch.blocks.values()
         if began <= block.seen <= last + 1 and any(transaction in names for transaction in block.transactions)
+    )
+
+
+def _count_expensive(watch: ChainWatch, began: float, until: float) -> int:
+    return sum(
+        began <= block.seen <= until and block.base_fee > FEES.max_fee_per_gas for block in watch.blocks.values()
     )
 
 

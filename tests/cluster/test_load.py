@@ -76,6 +76,20 @@ def test_the_setup_fits_small_blocks_and_a_high_base_fee(shell):
         assert network.json("load", "token", "--rate", "5", "--for", "1s", "--senders", "1")["final"] == 5
 
 
+def test_the_report_warns_if_the_base_fee_has_held_the_load_back(shell):
+    words = ("transfers", "--senders", "1", "--rate", "20", "--for", "5s")
+    network = shell.up("--dev", "--nodes", "1", block_time=None)
+    with closing(network), shell.start("load", *words, "--network", network.name) as load:
+        node = network.clients[0]
+        wait_until(lambda: node.block_number() > 5, 30, "the load has begun")
+        node.call("anvil_setNextBlockBaseFeePerGas", hex(2000 * 10**9))
+        wait_until(lambda: node.call("txpool_status")["pending"] != "0x0", 30, "a transaction waits")
+        node.call("anvil_mine", 10)  # each empty block lowers the base fee by an eighth
+        out, err = load.communicate()
+    assert load.returncode == 0, err
+    assert "warning: the base fee was above the load's 1,000 gwei in 6 of the blocks" in out
+
+
 @pytest.mark.parametrize("gas", [300_000, 100_000], ids=["it runs out of gas", "it is refused"])
 def test_blocks_that_are_too_small_for_a_contract_are_named_as_the_cause(shell, gas):
     with closing(shell.up("--dev", "--nodes", "1", "--gas-limit", str(gas), block_time=None)) as network:

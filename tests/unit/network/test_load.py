@@ -16,7 +16,7 @@ from evmesh.network.load.contracts import bundled
 from evmesh.network.load.generator import CONNECTIONS, Generator, LoadClient, Pace, Shot, Target, open_session
 from evmesh.network.load.plot import Mark, nice_step, plot
 from evmesh.network.load.report import Latency, make_report, quantile
-from evmesh.network.load.workloads import KINDS, SENDER_PATH, blobs, compute, deploys, signed, transfers
+from evmesh.network.load.workloads import FEES, KINDS, SENDER_PATH, blobs, compute, deploys, signed, transfers
 from evmesh.network.wallet import Fees
 from evmesh.node.forks import amsterdam, osaka
 from evmesh.node.primitives.hexadecimal import to_data
@@ -355,8 +355,8 @@ def test_what_is_signed_can_be_read(draw):
         assert decode_wrapped(raw)[1].holds()
 
 
-def seen(number, when, *transactions, gas=21_000):
-    return SeenBlock(number, f"h{number}", f"h{number - 1}", gas, transactions, when)
+def seen(number, when, *transactions, gas=21_000, base_fee=0):
+    return SeenBlock(number, f"h{number}", f"h{number - 1}", gas, transactions, when, base_fee)
 
 
 @pytest.fixture
@@ -385,6 +385,18 @@ def test_a_load_that_ends_early_does_not_count_unanswered_transactions_as_refuse
     watch = ChainWatch(LoadClient(None, Target("n0", "")))
     report = make_report([answered, refused, waiting], [watch], 100.0, 3, failed=None)
     assert (report.sent, report.refused, report.lost, report.complete) == (2, 1, None, False)
+
+
+@pytest.mark.parametrize(("included", "count"), [(True, 1), (False, 2)])
+def test_an_expensive_block_counts_only_until_the_last_transaction_is_in_a_block(included, count):
+    shot = Shot(0, "transfers", 0, 0, 100.0, 0, "0x0")
+    shot.acknowledged = 100.1
+    most = FEES.max_fee_per_gas
+    watch = ChainWatch(LoadClient(None, Target("n0", "")))
+    fees = {99: most + 1, 101: most + 1, 102: most, 103: most + 1}
+    watch.blocks = {second: seen(second, second, base_fee=fee) for second, fee in fees.items()}
+    watch.included = {shot.hash: 102} if included else {}
+    assert make_report([shot], [watch, watch], 100.0, 1, failed=0).expensive_blocks == count
 
 
 def test_a_report_counts_from_the_due_moment(report):
