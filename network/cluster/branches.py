@@ -150,7 +150,7 @@ def bft_tip(reports: Reports) -> list[str]:
             continue
         proposal = facts.get("proposal")
         words = [
-            f"└─ #{facts['height']} round {facts['round']}",
+            f"└─ {reports.name_of_height(facts['height'])} round {facts['round']}",
             f"{str(proposal)[:8]}… by {reports.name_of(facts.get('proposer'))}"
             if proposal
             else f"nothing proposed yet by {reports.name_of(facts.get('proposer'))}",

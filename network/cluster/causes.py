@@ -71,7 +71,8 @@ def _refused_proposals(reports: Reports) -> Iterator[Cause]:
         refused = report.consensus.get("refusedProposals")
         if refused and report.name not in reports.dissenters:
             proposers = sorted({reports.name_of(one["proposer"]) for one in refused})
-            why = f"refused what {listed(proposers)} proposed for #{report.consensus['height']} ({refused[-1]['why']})"
+            height = reports.name_of_height(report.consensus["height"])
+            why = f"refused what {listed(proposers)} proposed for {height} ({refused[-1]['why']})"
             others = [other.name for other in reports.answering if other.name in proposers and other is not report]
             remedy = f"evmesh bisect {report.name} {others[0]}" if others else f"evmesh logs {report.name}"
             yield Cause((report.name,), why, remedy=remedy)

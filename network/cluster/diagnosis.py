@@ -135,10 +135,12 @@ def _bft_stalled(reports: Reports) -> Answer:
     slower = _slower(reports)
     if came_ms and quiet_ms < _patience_ms(reports):
         ago = _seconds(quiet_ms)
-        headline = f"Blocks are decided{slower}: #{head} {ago} ago, final at once (engine {reports.engine})."
+        newest = f"#{best.number('head')} is the newest, and decision #{head} came" if reports.on_demand else f"#{head}"
+        headline = f"Blocks are decided{slower}: {newest} {ago} ago, final at once (engine {reports.engine})."
         return _going_on(reports, best, headline, slower)
     if started := _just_started(reports):
-        return _going_on(reports, best, f"{started} and are about to decide #{height}.", "")
+        step = "make decision" if reports.on_demand else "decide"
+        return _going_on(reports, best, f"{started} and are about to {step} #{height}.", "")
     weights = reports.weights()
     voters = [name for name, weight in weights.items() if weight]
     views = [_bft_view(reports, report, height, voters) for report in reports.answering if report.number(mark) == head]
@@ -150,7 +152,9 @@ def _bft_stalled(reports: Reports) -> Answer:
     absent = [*_absent(reports), *reports.behind, *reports.flaws]
     causes = with_active_faults(reports, causes_of(reports, missing, absent))
     what = "decision" if reports.on_demand else "block"
-    headline = f"No {what} since #{head}{ages}: #{height} lacks votes."
+    headline = f"No {what} since #{head}{ages}: {reports.name_of_height(height)} lacks votes."
+    if reports.on_demand:
+        headline += f" The newest block is #{best.number('head')}."
     return Answer(False, headline, tuple(votes), tuple(causes), needed, "stopped")
 
 
@@ -206,7 +210,7 @@ def _bft_view(reports: Reports, report: NodeReport, height: int, voters: Sequenc
     seen = [name for names in given.values() for name in names]
     return Votes(
         (report.name,),
-        f"{kind} for #{height} in round {facts.get('round', 0)}",
+        f"{kind} for {reports.name_of_height(height)} in round {facts.get('round', 0)}",
         tuple((block, tuple(sorted(names))) for block, names in given.items()),
         tuple(name for name in voters if name not in seen),
     )

@@ -116,6 +116,10 @@ class Reports:
         """Whether blocks are made on demand. Then the nodes' decisions are compared."""
         return any("decided" in report.status for report in self.answering)
 
+    def name_of_height(self, height: int) -> str:
+        """What the engine votes on at this height. A decision is named so, because its number is not a block's."""
+        return f"decision #{height}" if self.on_demand else f"#{height}"
+
     @property
     def mining(self) -> str:
         """With blocks on demand: ``demand``, ``interval`` or ``off``, as users have set it last. Else empty."""

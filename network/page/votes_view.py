@@ -68,6 +68,7 @@ def _bft(reports: Reports) -> dict[str, Any]:
                     cast["seen_by"].append(report.name)
     return {
         "height": facts.get("height"),
+        "on_demand": reports.on_demand,
         "round": facts.get("round"),
         "step": facts.get("step"),
         "proposer": reports.name_of(facts["proposer"]) if facts.get("proposer") else None,

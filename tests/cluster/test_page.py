@@ -200,6 +200,17 @@ def test_a_node_alone_is_well(shell, browser):
     alone.close()
 
 
+def test_the_votes_of_a_development_network_are_for_decisions(shell, browser):
+    network = shell.up("--dev", block_time=None)
+    network.clients[0].call("anvil_setBalance", "0x" + "ab" * 20, "0x1")
+    one = Seen(browser, network.started["page"])
+    page = one.open()
+    page.locator("#votes-note", has_text=" 2, round 0").wait_for()
+    assert page.locator("#votes-note").inner_text().startswith("decision 2,")
+    one.check()
+    network.close()
+
+
 def test_a_network_that_ends_is_told(shell, browser):
     short_lived = shell.up()
     one = Seen(browser, short_lived.started["page"])

@@ -162,5 +162,6 @@ function slotWords(votes) {
 function roundWords(votes) {
   if (votes.height === undefined) return "";
   const what = votes.step === "waiting" ? "waits for its time" : votes.proposal ? `votes on ${short(votes.proposal, 4, 4)}` : "waits for a proposal";
-  return `height ${votes.height}, round ${votes.round} ${what}, ${votes.proposer ?? "nobody"} proposes · ${votes.quorum} of ${votes.total} needed`;
+  const counted = votes.on_demand ? "decision" : "height"; // a decision's number is not a block's
+  return `${counted} ${votes.height}, round ${votes.round} ${what}, ${votes.proposer ?? "nobody"} proposes · ${votes.quorum} of ${votes.total} needed`;
 }

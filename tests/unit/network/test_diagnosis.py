@@ -385,3 +385,17 @@ def test_the_pool_of_a_node_that_cannot_go_on_does_not_make_a_development_networ
     answer = why_stalled(reports([*(dev_node(name, 4, 4) for name in NAMES[:3]), stuck]))
     assert "#4 is the newest" in answer.headline
     assert [cause.nodes for cause in answer.causes] == [("n3",)]
+
+
+def test_the_number_of_a_decision_is_not_shown_like_that_of_a_block():
+    def told(ago_ms):
+        nodes = [dev_node(name, 1, 8, waiting=True, height=9, lastDecidedMs=NOW_MS - ago_ms) for name in NAMES]
+        return reports(nodes)
+
+    stalled = why_stalled(told(30_000))
+    assert stalled.headline == "No decision since #8, 30.0 s ago: decision #9 lacks votes. The newest block is #1."
+    assert "prevotes for decision #9" in "\n".join(stalled.lines())
+    assert why_stalled(told(300)).headline.startswith(
+        "Blocks are decided: #1 is the newest, and decision #8 came 0.3 s"
+    )
+    assert bft_tip(told(300))[0].startswith("└─ decision #9 round 4")
