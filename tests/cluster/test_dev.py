@@ -137,6 +137,7 @@ def test_the_log_shows_the_blocks_that_clients_see(shell, nodes):
             (int(block["number"], 16), block["hash"], block["stateRoot"]) for block in blocks
         ]
         assert [(one["transactions"], one["gas_used"]) for one in (lines[0], lines[-1])] == [(1, 21_000), (0, 0)]
+        assert len({one["decision"] for one in lines}) == len(lines), "only the last empty block of a decision"
         returned = logged("decision without a block")[-1]
         assert (returned["head"], returned["decision"]) == (0, lines[-1]["decision"] + 1)
 

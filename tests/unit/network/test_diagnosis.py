@@ -399,3 +399,19 @@ def test_the_number_of_a_decision_is_not_shown_like_that_of_a_block():
         "Blocks are decided: #1 is the newest, and decision #8 came 0.3 s"
     )
     assert bft_tip(told(300))[0].startswith("└─ decision #9 round 4")
+
+
+def test_a_development_network_that_has_just_started_is_about_to_make_a_decision():
+    nodes = [dev_node(name, 1, 8, waiting=True, height=9) for name in NAMES]
+    answer = why_stalled(replace(reports(nodes), running_ms=800))
+    assert answer.headline == "The nodes started 0.8 s ago and are about to make decision #9."
+
+
+def test_a_refused_proposal_on_a_development_network_names_its_decision():
+    refused = [{"proposer": ADDRESS["n0"], "hash": "0xb10c", "why": "INVALID_GAS_USED"}]
+    nodes = [
+        dev_node(name, 1, 8, waiting=True, height=9, refusedProposals=refused if name == "n3" else []) for name in NAMES
+    ]
+    assert (
+        "Cause: n3: refused what n0 proposed for decision #9 (INVALID_GAS_USED)" in why_stalled(reports(nodes)).lines()
+    )
