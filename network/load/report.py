@@ -160,6 +160,7 @@ def make_report(
     final = [fate for fate in accepted if fate.final is not None]
     last = max((fate.included for fate in included if fate.included is not None), default=began)
     length = max(last - began, 0.001)
+    # blocks after the last inclusion held nothing back, unless a transaction still waits
     waited_until = last if len(included) == len(accepted) else math.inf
     names = dict.fromkeys(shot.hash for shot in shots)
     # the kinds in the order of their first transaction
