@@ -1,6 +1,6 @@
 """anvil's state files: reads one, loads it into a development network, and saves a network's state as one.
 
-A request to a node has at most 5 MiB, and many files are larger. So they are loaded in parts.
+Many files are too large for one request or one response. So they are loaded and saved in parts.
 """
 
 from __future__ import annotations
@@ -8,7 +8,6 @@ from __future__ import annotations
 import gzip
 import io
 import json
-import shutil
 import zlib
 from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
@@ -16,7 +15,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from evmesh.network.client import NodeClient
-from evmesh.network.failures import BadInput
+from evmesh.network.failures import BadInput, Failure
 from evmesh.network.user_files import json_of, number_of, read_bytes, text_of, writing
 from evmesh.node.primitives.hexadecimal import from_data, to_data
 
@@ -115,8 +114,14 @@ def _blocks(state: Json, warn: Callable[[str], None]) -> list[Json]:
     return [{"blocks": [block], "transactions": receipts.get(number, [])} for number, block in numbered]
 
 
-def save(client: NodeClient, place: Path) -> None:
-    """Write the network's state to a file. Raises Failure, OSError."""
-    dump = from_data(client.call("anvil_dumpState"))
-    with gzip.GzipFile(fileobj=io.BytesIO(dump)) as state, writing(file_at(place)) as file:
-        shutil.copyfileobj(state, file)
+def save(client: NodeClient, place: Path, on_part: Callable[[], None] = lambda: None) -> None:
+    """Write the network's state to a file, unless ``read`` would refuse its size. Raises Failure, OSError."""
+    part = client.call("evmesh_dumpStatePart")
+    with writing(file_at(place)) as file:
+        size = file.write(part["text"].encode())
+        while part["next"] is not None:
+            on_part()
+            part = client.call("evmesh_dumpStatePart", part["next"])
+            size += file.write(part["text"].encode())
+            if size > FILE_BYTES_MAX:
+                raise Failure(f"it has more than {FILE_BYTES_MAX} bytes of JSON, so evmesh could not load it again")

@@ -17,7 +17,7 @@ from evmesh.network.cluster.supervisor import Supervisor
 from evmesh.network.failures import BadInput, Disagreement, Failure
 
 ANVIL_SECONDS: Final = 60.0
-"""How long ``down`` waits for ``evmesh anvil``, which gives up saving its state sooner."""
+"""``down`` kills an ``evmesh anvil`` that saves no part of its state for so long. A request for one fails sooner."""
 
 
 @click.command(
@@ -85,8 +85,22 @@ def _stop_anvil(run: RunDirectory) -> bool:
     anvil = ProcessRecord.read(run.anvil_file)
     if anvil is None or not anvil.alive:
         return False
-    process.stop_all([anvil], ANVIL_SECONDS)
+    process.ask_to_stop([anvil])
+    progress = _last_progress(run)
+    while process.wait_gone([anvil], ANVIL_SECONDS):
+        before, progress = progress, _last_progress(run)
+        if progress == before:
+            process.kill_all([anvil])
+            break
     return run.anvil_file.exists()
+
+
+def _last_progress(run: RunDirectory) -> int | None:
+    """When ``evmesh anvil`` last saved a part of its state (cluster/newest_state.py)."""
+    try:
+        return run.anvil_file.stat().st_mtime_ns
+    except OSError:
+        return None
 
 
 def _the_one(name: str | None, remove: bool) -> RunDirectory:

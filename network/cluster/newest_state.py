@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+from contextlib import suppress
 from pathlib import Path
 
 from evmesh.network import state_file
@@ -25,10 +27,16 @@ def save_newest_state(run: RunDirectory, target: Path) -> list[str]:
         decided = {client: number for client, number in answers if isinstance(number, int)}
         if not decided:
             raise Failure("no node answers")
-        state_file.save(max(decided, key=decided.__getitem__), target)
+        state_file.save(max(decided, key=decided.__getitem__), target, lambda: _show_progress(run))
     finally:
         for client in clients:
             client.close()
     heard = {client.name for client in decided}
     silent = [node.name for node in network.nodes if node.name not in heard]
     return silent if len(silent) >= ENGINES[network.engine].quorum(len(network.nodes)) else []
+
+
+def _show_progress(run: RunDirectory) -> None:
+    """``evmesh down`` waits for as long as the time of this file changes."""
+    with suppress(OSError):
+        os.utime(run.anvil_file)

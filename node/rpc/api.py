@@ -10,6 +10,7 @@ from evmesh.node.rpc.call_blocks import CallBlocks
 from evmesh.node.rpc.call_tables import CallTables
 from evmesh.node.rpc.dev_ledger import LedgerDesk
 from evmesh.node.rpc.dev_transactions import DevTransactions
+from evmesh.node.rpc.dump_parts import OpenDumps
 from evmesh.node.rpc.fee_oracle import FeeOracle
 from evmesh.node.rpc.filters import Filters
 from evmesh.node.rpc.log_search import LogSearch
@@ -36,6 +37,7 @@ class Api:
     fees: FeeOracle
     log_search: LogSearch
     filters: Filters
+    open_dumps: OpenDumps
     started_ms: int
     """Monotonic time at which the node started."""
 
@@ -73,5 +75,6 @@ def make_api(backend: Backend) -> Api:
         fees=FeeOracle(chain, lane),
         log_search=LogSearch(chain, blocks, lane, limits, on_demand=backend.ledger is not None),
         filters=Filters(chain, backend.pool, runtime, lane, limits),
+        open_dumps=OpenDumps(),
         started_ms=runtime.clock.monotonic_ms(),
     )

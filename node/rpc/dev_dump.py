@@ -11,20 +11,13 @@ from typing import Final
 
 import orjson
 
-from evmesh.node.chain.chain import Chain
-from evmesh.node.primitives import rlp
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
-from evmesh.node.primitives.scalars import U64_MAX, Address, Hash32
-from evmesh.node.rpc import encoding
 from evmesh.node.rpc.api import Api
-from evmesh.node.rpc.dumped_blocks import block_entry, read_blocks, transaction_entries
+from evmesh.node.rpc.dump_parts import Part, dump_parts
+from evmesh.node.rpc.dumped_blocks import read_blocks
 from evmesh.node.rpc.errors import refused
 from evmesh.node.rpc.methods import Json, dev_method
 from evmesh.node.rpc.parameters import ParameterError, address, amount, data, fields
-from evmesh.node.state.account import decode_account
-from evmesh.node.state.view import account_key, slot_key
-from evmesh.node.trie.trie import Trie
-from evmesh.node.types.blocks import Header
 from evmesh.node.types.decisions import Adopt, Keep, KeptBlock
 from evmesh.node.types.invalid import InvalidTransaction
 from evmesh.node.types.operations import (
@@ -48,85 +41,35 @@ DUMP_BYTES_MAX: Final = 256 * 1024 * 1024
 @dev_method("anvil_dumpState", "hardhat_dumpState")
 async def dump_state(api: Api, with_history: bool = False) -> str:
     """The current state as hex, for anvil_loadState and ``anvil --load-state``."""
+    return await api.trace_lane.run(_compressed, await _new_dump(api))
+
+
+@dev_method("evmesh_dumpStatePart")
+async def dump_state_part(api: Api, cursor: int | None = None) -> Json:
+    """With `--dev`: a dump that may be too large for anvil_dumpState, in parts. Returns {text, next}.
+
+    A call without `cursor` starts a dump of the current state. Pass `next` to get the next part, until it is null. Then
+    join the texts: they are the JSON of a state file, not compressed. Later changes of the chain are not in it. Each
+    cursor works once, and a node remembers the latest four.
+    """
+    parts = await _new_dump(api) if cursor is None else api.open_dumps.take(cursor)
+    part = await api.trace_lane.run(lambda: next(parts))
+    return {"text": part.text.decode(), "next": None if part.is_last else to_quantity(api.open_dumps.keep(parts))}
+
+
+async def _new_dump(api: Api) -> Iterator[Part]:
     api.dev.check()
     if api.backend.ledger is None:
         await api.dev.change()  # raises: the keys of such a state are not kept
     chain = api.backend.chain
-    return str(await api.trace_lane.run(_dump, chain, chain.head))
+    return dump_parts(chain, chain.head)
 
 
-def _dump(chain: Chain, head: Header) -> str:
-    """Compress the JSON text piece by piece: the whole text can be larger than the rest of the node's memory."""
+def _compressed(parts: Iterable[Part]) -> str:
     compressed = io.BytesIO()
     with gzip.GzipFile(fileobj=compressed, mode="wb", mtime=0) as file:
-        file.writelines(_text(chain, head))
+        file.writelines(part.text for part in parts)
     return to_data(compressed.getvalue())
-
-
-def _text(chain: Chain, head: Header) -> Iterator[bytes]:
-    environment = {
-        "number": to_quantity(head.number),
-        "beneficiary": to_data(head.coinbase),
-        "timestamp": to_quantity(head.timestamp),
-        "gas_limit": head.gas_limit,
-        "basefee": min(head.base_fee_per_gas or 0, U64_MAX),  # anvil's field has 64 bits; headers have the true fee
-        "difficulty": "0x0",
-        "prevrandao": to_data(head.prev_randao),
-        "blob_excess_gas_and_price": {"excess_blob_gas": head.excess_blob_gas or 0, "blob_gasprice": 1},
-    }
-    # list the blocks first, because users can go back to an earlier one during the dump
-    hashes = [block_hash for _, block_hash in chain.store.canonical_hashes(chain.first_number, head.number)]
-    with_transactions: list[Hash32] = []
-
-    def blocks() -> Iterator[Json]:
-        for block in filter(None, map(chain.block_by_hash, hashes)):
-            if block.transactions:
-                with_transactions.append(block.hash)
-            yield block_entry(block)
-
-    def transactions() -> Iterator[Json]:
-        for block in filter(None, map(chain.block_by_hash, with_transactions)):
-            yield from transaction_entries(chain, block)
-
-    accounts = {to_data(address): account for address, account in _accounts(chain, head)}
-    yield b'{"block":%b,"accounts":%b,' % (orjson.dumps(environment), orjson.dumps(accounts))
-    yield b'"best_block_number":%d,"blocks":[' % head.number
-    yield from _items(blocks())
-    yield b'],"transactions":['
-    yield from _items(transactions())
-    yield b'],"historical_states":null}'
-
-
-def _items(entries: Iterable[Json]) -> Iterator[bytes]:
-    """The JSON text between the brackets of an array."""
-    for index, entry in enumerate(entries):
-        yield (b"," if index else b"") + orjson.dumps(entry)
-
-
-def _accounts(chain: Chain, head: Header) -> Iterator[tuple[Address, Json]]:
-    view, nodes = chain.view_at(head), chain.nodes_at(head)
-    first = {account_key(account): account for account in chain.genesis.alloc}
-    slots = {slot_key(slot): slot for account in chain.genesis.alloc.values() for slot in account.storage}
-    for key, encoded in Trie(view.root, nodes).items():
-        found = first.get(Hash32(key)) or chain.store.node(key)
-        if found is None or len(found) != 20:
-            raise refused(f"the address of the account with key {to_data(key)} is not known")
-        account = decode_account(encoded)
-        storage: dict[str, str] = {}
-        for slot_hash, value in Trie(account.storage_root, nodes).items():
-            slot = slots.get(Hash32(slot_hash))
-            if slot is None:
-                slot = int.from_bytes(chain.store.node(slot_hash) or b"", "big")
-            storage[encoding.word(slot)] = encoding.word(rlp.as_int(rlp.decode(value), "storage value"))
-        yield (
-            Address(found),
-            {
-                "nonce": account.nonce,
-                "balance": to_quantity(account.balance),
-                "code": to_data(view.code(account.code_hash)),
-                "storage": storage,
-            },
-        )
 
 
 # --- in -----------------------------------------------------------------------------------------

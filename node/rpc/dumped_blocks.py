@@ -1,4 +1,4 @@
-"""The blocks, transactions and receipts in a dump of the state, in anvil's format (rpc/dev_dump.py).
+"""The blocks, transactions and receipts in a dump of the state, in anvil's format (rpc/dump_parts.py, rpc/dev_dump.py).
 
 {"blocks": [{"header": {…}, "transactions": [{"transaction": {…}, "impersonated_sender": null}, …]}, …],
  "transactions": [{"info": {…}, "receipt": {…}, "block_hash": "0x…", "block_number": 1}, …]}

@@ -17,11 +17,13 @@ from pathlib import Path
 
 import pytest
 
+from evmesh.network import state_file
 from evmesh.network.client import NodeClient, RpcError
 from evmesh.network.cluster.companion import violation_file
 from evmesh.network.cluster.ports import pick_free
 from evmesh.network.cluster.process import write_json
 from evmesh.network.cluster.run_directory import RunDirectory
+from evmesh.network.failures import Failure
 from evmesh.network.interrupts import ECHO_SECONDS
 
 DUMP = Path(__file__).parents[1] / "unit" / "rpc" / "anvil_dump.json"
@@ -107,6 +109,35 @@ def test_a_state_that_is_larger_than_a_request(shell, tmp_path):
         for number in range(1, 30):  # no part has made its last block the head, with the state of another block
             with pytest.raises(RpcError, match="not available"):
                 client.call("eth_getBalance", OTHER, hex(number))
+
+
+def test_a_state_that_is_larger_than_a_response(shell, tmp_path):
+    """Random code, because the limit of 64 MiB would apply to the compressed dump."""
+    loaded, saved, chance = tmp_path / "loaded.json", tmp_path / "saved.json", random.Random(1)
+    accounts = {
+        "0x" + chance.randbytes(20).hex(): {
+            "nonce": 1,
+            "balance": "0x0",
+            "code": "0x00" + chance.randbytes(250_000).hex(),
+            "storage": {},
+        }
+        for _ in range(125)
+    }
+    loaded.write_text(json.dumps({"accounts": accounts}))
+    with anvil(shell, "--load-state", loaded, "--dump-state", saved):
+        pass
+    found = json.loads(saved.read_bytes())["accounts"]
+    assert [address for address, account in accounts.items() if found.get(address) != account] == []
+
+
+def test_a_state_that_is_too_large_to_load_does_not_replace_the_file(shell, tmp_path, monkeypatch):
+    state = tmp_path / "state.json"
+    state_with_slots(state, 10_000)
+    before = state.read_bytes()
+    monkeypatch.setattr(state_file, "FILE_BYTES_MAX", len(before) // 2)
+    with anvil(shell, "--load-state", state) as client, pytest.raises(Failure, match="could not load it again"):
+        state_file.save(client, state)
+    assert state.read_bytes() == before
 
 
 def test_ctrl_c_during_the_load_loses_nothing(shell, tmp_path):

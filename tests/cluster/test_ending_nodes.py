@@ -1,23 +1,28 @@
 """Nodes end while a command waits for them: the command says so, and no state or log is lost."""
 
 import json
+import os
 import re
 import signal
-from contextlib import closing, contextmanager
+import time
+from contextlib import ExitStack, closing, contextmanager
+from functools import cache
 
 import pytest
 
+from evmesh.network.cli import lifecycle
 from evmesh.network.client import NodeClient
 from evmesh.network.cluster import leftovers
 from evmesh.network.cluster.observer import paused_nodes
 from evmesh.network.cluster.plan_player import play
-from evmesh.network.cluster.process import send_signal
+from evmesh.network.cluster.process import send_signal, wait_gone
 from evmesh.network.cluster.readiness import wait_height, wait_until
 from evmesh.network.cluster.reorg import bring_about
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.cluster.turns import changing_node
 from evmesh.network.failures import Failure
 from evmesh.network.faults.vocabulary import FaultAction, Plan
+from evmesh.node.rpc.dump_parts import PART_BYTES
 
 
 @contextmanager
@@ -46,6 +51,28 @@ def test_down_lets_anvil_save_its_state(shell, tmp_path, options):
         assert saved_height(tmp_path / "state.json") == 3
         assert not run.path.exists()
         assert process.wait() == 0
+
+
+@pytest.mark.parametrize(("parts_read", "code"), [(2, 0), (0, -signal.SIGKILL)], ids=["slow", "stuck"])
+def test_down_waits_while_anvil_saves_parts_of_its_state(shell, tmp_path, monkeypatch, parts_read, code):
+    """The state goes into a pipe. Each wait of down ends when the test has read so many parts from it."""
+    os.mkfifo(state := tmp_path / "state.json")
+    with anvil(shell, "--dump-state", state) as (process, run), ExitStack() as stack:
+        with closing(NodeClient(run.node("n0").url)) as client:
+            for number in range(12):
+                client.call("anvil_setCode", f"0x{0xAA00 + number:040x}", "0x" + "00" * (PART_BYTES // 4))
+        pipe = cache(lambda: stack.enter_context(state.open("rb")))  # opening waits until anvil saves
+
+        def wait(records, seconds):
+            if seconds != lifecycle.ANVIL_SECONDS:
+                return wait_gone(records, seconds)
+            time.sleep(0.02)  # the times of files are coarse
+            wanted = parts_read * PART_BYTES
+            return records if len(pipe().read(wanted)) == wanted else wait_gone(records, seconds)
+
+        monkeypatch.setattr(lifecycle.process, "wait_gone", wait)
+        assert lifecycle._stop_anvil(run) == bool(code)
+        assert process.wait() == code
 
 
 def mine_without_n0(run):

@@ -1,0 +1,135 @@
+"""Writes the JSON text of a dump in anvil's format, part by part.
+
+The whole text can be larger than the rest of the node's memory, and can take longer than a request may.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from itertools import count
+from typing import Final, NamedTuple
+
+import orjson
+
+from evmesh.node.chain.chain import Chain
+from evmesh.node.primitives import rlp
+from evmesh.node.primitives.hexadecimal import to_data, to_quantity
+from evmesh.node.primitives.scalars import U64_MAX, Hash32
+from evmesh.node.rpc.dumped_blocks import block_entry, transaction_entries
+from evmesh.node.rpc.errors import refused
+from evmesh.node.rpc.methods import Json
+from evmesh.node.state.account import decode_account
+from evmesh.node.state.view import StateView, account_key, slot_key
+from evmesh.node.trie.trie import Trie
+from evmesh.node.types.blocks import Header
+
+PART_BYTES: Final = 2**20
+OPEN_DUMPS_MAX: Final = 4
+
+
+class Part(NamedTuple):
+    """Up to PART_BYTES of the text. It is ASCII, so it can be cut anywhere."""
+
+    text: bytes
+    is_last: bool
+
+
+class OpenDumps:
+    """The dumps that clients have not read to their end, by cursor."""
+
+    def __init__(self) -> None:
+        self._dumps: dict[int, Iterator[Part]] = {}
+        self._cursors = count(1)
+
+    def keep(self, parts: Iterator[Part]) -> int:
+        """Return a new cursor for the remaining parts. Forgets the oldest dump if there are too many."""
+        if len(self._dumps) >= OPEN_DUMPS_MAX:
+            del self._dumps[min(self._dumps)]
+        cursor = next(self._cursors)
+        self._dumps[cursor] = parts
+        return cursor
+
+    def take(self, cursor: int) -> Iterator[Part]:
+        """The remaining parts. Works once, so a client that repeats a request cannot miss a part. Raises RpcError."""
+        if cursor not in self._dumps:
+            raise refused("this cursor is unknown, used or too old; start the dump again without one")
+        return self._dumps.pop(cursor)
+
+
+def dump_parts(chain: Chain, head: Header) -> Iterator[Part]:
+    """The state after ``head``, and the blocks up to it. Raises RpcError."""
+    text = bytearray()
+    for piece in _text(chain, head):
+        text += piece
+        while len(text) > PART_BYTES:
+            part = Part(bytes(text[:PART_BYTES]), is_last=False)
+            del text[:PART_BYTES]
+            yield part
+    yield Part(bytes(text), is_last=True)
+
+
+def _text(chain: Chain, head: Header) -> Iterator[bytes]:
+    environment = {
+        "number": to_quantity(head.number),
+        "beneficiary": to_data(head.coinbase),
+        "timestamp": to_quantity(head.timestamp),
+        "gas_limit": head.gas_limit,
+        "basefee": min(head.base_fee_per_gas or 0, U64_MAX),  # anvil's field has 64 bits; headers have the true fee
+        "difficulty": "0x0",
+        "prevrandao": to_data(head.prev_randao),
+        "blob_excess_gas_and_price": {"excess_blob_gas": head.excess_blob_gas or 0, "blob_gasprice": 1},
+    }
+    # choose the state and the blocks before the first part, because users can change both during the dump
+    accounts = _accounts(chain, chain.view_at(head))
+    hashes = [block_hash for _, block_hash in chain.store.canonical_hashes(chain.first_number, head.number)]
+    with_transactions: list[Hash32] = []
+
+    def blocks() -> Iterator[Json]:
+        for block in filter(None, map(chain.block_by_hash, hashes)):
+            if block.transactions:
+                with_transactions.append(block.hash)
+            yield block_entry(block)
+
+    def transactions() -> Iterator[Json]:
+        for block in filter(None, map(chain.block_by_hash, with_transactions)):
+            yield from transaction_entries(chain, block)
+
+    yield b'{"block":%b,"accounts":{' % orjson.dumps(environment)
+    yield from accounts
+    yield b'},"best_block_number":%d,"blocks":[' % head.number
+    yield from _items(blocks())
+    yield b'],"transactions":['
+    yield from _items(transactions())
+    yield b'],"historical_states":null}'
+
+
+def _items(entries: Iterable[Json]) -> Iterator[bytes]:
+    """The JSON text between the brackets of an array."""
+    for index, entry in enumerate(entries):
+        yield (b"," if index else b"") + orjson.dumps(entry)
+
+
+def _accounts(chain: Chain, view: StateView) -> Iterator[bytes]:
+    """The JSON text between the braces of ``accounts``. Slot by slot, because one contract can have millions."""
+    nodes = chain.nodes_of(view.root)
+    first = {account_key(account): account for account in chain.genesis.alloc}
+    slots = {slot_key(slot): slot for account in chain.genesis.alloc.values() for slot in account.storage}
+
+    def storage(root: Hash32) -> Iterator[bytes]:
+        for index, (slot_hash, value) in enumerate(Trie(root, nodes).items()):
+            slot = slots.get(Hash32(slot_hash))
+            if slot is None:
+                slot = int.from_bytes(chain.store.node(slot_hash) or b"", "big")
+            word = rlp.as_int(rlp.decode(value), "storage value")
+            yield (b"," if index else b"") + b'"0x%064x":"0x%064x"' % (slot, word)
+
+    for index, (key, encoded) in enumerate(Trie(view.root, nodes).items()):
+        address = first.get(Hash32(key)) or chain.store.node(key)
+        if address is None or len(address) != 20:
+            raise refused(f"the address of the account with key {to_data(key)} is not known")
+        account = decode_account(encoded)
+        yield (b"," if index else b"") + orjson.dumps(to_data(address))
+        yield b':{"nonce":%d,"balance":"0x%x",' % (account.nonce, account.balance)
+        yield b'"code":%b,"storage":{' % orjson.dumps(to_data(view.code(account.code_hash)))
+        yield from storage(account.storage_root)
+        yield b"}}"
