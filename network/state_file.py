@@ -75,8 +75,8 @@ def _parts(pieces: Iterable[Json]) -> Iterator[Json]:
         piece_size = len(json.dumps(piece))
         same_account = not part["accounts"].keys().isdisjoint(piece.get("accounts", ()))
         if size and (size + piece_size > PART_BYTES or same_account):
-            yield {**part, "more_parts": True}
-            part, size = _empty_part(), 0
+            yield part
+            part, size = _empty_part() | {"continues": True}, 0
         part["accounts"] |= piece.get("accounts", {})
         part["blocks"] += piece.get("blocks", ())
         part["transactions"] += piece.get("transactions", ())

@@ -12,7 +12,7 @@ from evmesh.node.chain.ground import preimages
 from evmesh.node.chain.kept_blocks import has_no_gaps, problem_with
 from evmesh.node.execution.system_calls import apply_operations
 from evmesh.node.primitives.frozen import frozen
-from evmesh.node.primitives.scalars import Address, Hash32
+from evmesh.node.primitives.scalars import Address
 from evmesh.node.state.commit import commit
 from evmesh.node.state.journal import JournaledState
 from evmesh.node.storage import schema
@@ -91,8 +91,8 @@ def carry_out(chain: Chain, position: Position, content: Content) -> Outcome:
             outcome = _reset(chain, position, order, content.clock)
         case Keep(blocks):
             outcome = _keep(chain, position, blocks)
-        case Adopt(head):
-            outcome = _adopt(chain, position, head)
+        case Adopt():
+            outcome = _adopt(chain, position, order)
     answer = 1
     if isinstance(order, TakeSnapshot) or (isinstance(order, Return) and order.again and outcome.returned):
         answer = position.settings.snapshots or 0
@@ -181,12 +181,15 @@ def _keep(chain: Chain, position: Position, blocks: Sequence[KeptBlock]) -> Outc
     return Outcome(position, batch)
 
 
-def _adopt(chain: Chain, position: Position, head: Hash32) -> Outcome:
-    header = chain.header_by_hash(head)
+def _adopt(chain: Chain, position: Position, order: Adopt) -> Outcome:
+    header = chain.header_by_hash(order.head)
     if header is None or not has_no_gaps(chain, header):
         return Outcome(position)
+    batch = Batch()
+    if order.passed is not None:
+        batch.delete(schema.ground(order.passed))
     settings = replace(position.settings, base_fee=None, prev_randao=None)
-    return Outcome(Position(head, position.root, settings), returned=True, written=None)
+    return Outcome(Position(order.head, position.root, settings), batch, returned=True, written=None)
 
 
 def first_position(genesis: Genesis) -> Position:

@@ -80,10 +80,11 @@ async def load_state(api: Api, dump: bytes) -> bool:
     """Write all accounts of a dump to the state, and continue after its last block. The dump can come from anvil.
 
     Its blocks, transactions and receipts replace those of this chain. States before its last block are not available.
-    A large dump can come in parts, the oldest blocks first. All but the last part then have ``"more_parts": true``.
+    A large dump can come in parts, the oldest blocks first. Each part but the first then has ``"continues": true``, so
+    that the last block of the previous part loses its state. A part with ``"more_parts": true`` does not move the head.
     """
     api.dev.check()
-    writes, blocks, problem, more_parts = await api.trace_lane.run(_read, dump)
+    writes, blocks, problem, flags = await api.trace_lane.run(_read, dump)
     if problem:
         api.backend.log.warning("the blocks of the dump are left out", why=problem)
     operations = iter(writes)
@@ -92,13 +93,14 @@ async def load_state(api: Api, dump: bytes) -> bool:
     if blocks and api.backend.ledger is not None and api.backend.chain.pinned is None:
         for some in _portions(blocks):
             await api.dev.order(Keep(some))
-        if not more_parts:
-            await api.dev.order(Adopt(blocks[-1].block.hash))
+        if "more_parts" not in flags:
+            passed = blocks[0].block.header.parent_hash if "continues" in flags else None
+            await api.dev.order(Adopt(blocks[-1].block.hash, passed))
     return True
 
 
-def _read(dump: bytes) -> tuple[list[Operation], list[KeptBlock], str, bool]:
-    """The changes of the state, the blocks, why there are none if they cannot be used, and whether parts follow."""
+def _read(dump: bytes) -> tuple[list[Operation], list[KeptBlock], str, list[str]]:
+    """The changes of the state, the blocks, why there are none if they cannot be used, and the flags that are set."""
     try:
         text = dump
         if dump[:2] == b"\x1f\x8b":
@@ -111,11 +113,11 @@ def _read(dump: bytes) -> tuple[list[Operation], list[KeptBlock], str, bool]:
         operations = [operation for name, account in accounts.items() for operation in _writes(name, account)]
     except (OSError, EOFError, zlib.error, orjson.JSONDecodeError, ParameterError) as error:
         raise refused(f"this is no dump of anvil_dumpState: {error}") from None
-    more_parts = document.get("more_parts") is True
+    flags = [name for name in ("continues", "more_parts") if document.get(name) is True]
     try:
-        return operations, read_blocks(document), "", more_parts
+        return operations, read_blocks(document), "", flags
     except (ParameterError, InvalidTransaction) as error:  # other versions of anvil have other forms
-        return operations, [], str(error), more_parts
+        return operations, [], str(error), flags
 
 
 def _portions(blocks: Sequence[KeptBlock]) -> Iterator[tuple[KeptBlock, ...]]:

@@ -244,6 +244,8 @@ class Adopt:
     """Replace the chain's blocks by those up to a kept one. The state stays as it is."""
 
     head: Hash32
+    passed: Hash32 | None = None
+    """The last block of the previous part of a dump. It loses the state that it had as the head."""
 
 
 Order: TypeAlias = Write | Change | TakeSnapshot | Return | Rollback | Mine | Reset | Drop | Keep | Adopt
@@ -285,8 +287,8 @@ def _order_item(ordered: Ordered) -> list[rlp.Encodable]:
             return [ordered.id, 8, *(() if transaction is None else (transaction,))]
         case Keep(blocks):
             return [ordered.id, 9, [[kept.block.encode(), encode_receipts(kept.receipts)] for kept in blocks]]
-        case Adopt(head):
-            return [ordered.id, 10, head]
+        case Adopt(head, passed):
+            return [ordered.id, 10, head, *(() if passed is None else (passed,))]
 
 
 def decode_order(data: bytes) -> Ordered:
@@ -340,8 +342,8 @@ def _order(kind: int, rest: list[rlp.Item]) -> Order:
             return Drop(Hash32(rlp.as_bytes(rest[0], "hash", 32)))
         case 9, 1:
             return Keep(tuple(_kept(rlp.as_list(item, "block", 2)) for item in rlp.as_list(rest[0], "blocks")))
-        case 10, 1:
-            return Adopt(Hash32(rlp.as_bytes(rest[0], "hash", 32)))
+        case 10, 1 | 2:
+            return Adopt(*(Hash32(rlp.as_bytes(item, "hash", 32)) for item in rest))
     raise rlp.RLPError(f"kind {kind} with {len(rest)} items")
 
 

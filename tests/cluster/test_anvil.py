@@ -106,7 +106,7 @@ def test_a_state_that_is_larger_than_a_request(shell, tmp_path):
         assert list(map(client.receipt, sent)) == receipts
         assert client.call("eth_getStorageAt", OTHER, slot, "latest") == value
         assert client.call("eth_getTransactionCount", OTHER, "latest") == "0x3"
-        for number in range(1, 30):  # no part has made its last block the head, with the state of another block
+        for number in range(1, 30):  # the last block of each part was the head, with the state of another block
             with pytest.raises(RpcError, match="not available"):
                 client.call("eth_getBalance", OTHER, hex(number))
 

@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+import gzip
+import json
 from dataclasses import replace
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
+from evmesh.network import state_file
 from evmesh.network.simulator.blueprint import make_blueprint
 from evmesh.network.simulator.simulation import Simulation
+from evmesh.node.chain.feed import NewHead
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.primitives.scalars import U256_MAX
 from evmesh.node.protocols.orders import ORDERS
@@ -160,3 +165,55 @@ def test_blocks_that_the_chain_cannot_continue_from_are_left_out(fault: str) -> 
         assert network.heights == {1}
         network.order(Reset())
         assert network.heights == {0}
+
+
+@pytest.fixture
+def saved() -> dict[str, Any]:
+    """A dump with 20 blocks."""
+    with Network() as network:
+        network.rpc("n0", "anvil_setNonce", ACCOUNT, 7)
+        network.rpc("n0", "anvil_mine", 20)
+        return dict(json.loads(gzip.decompress(bytes.fromhex(network.rpc("n0", "anvil_dumpState")[2:]))))
+
+
+def assert_loaded(network: Network, saved: dict[str, Any]) -> None:
+    """All nodes have the blocks of the dump, and only the last one has a state."""
+    network.run_for(1000)
+    assert network.heights == {20}
+    for node in network.nodes.values():
+        headers = [node.chain.header_by_number(number) for number in range(1, 21)]
+        assert [header.state_root.hex() for header in headers] == [
+            block["header"]["stateRoot"][2:] for block in saved["blocks"][1:]
+        ]
+        assert [header.number for header in headers[:-1] if node.chain.has_state(header)] == []
+    assert network.rpc("n3", "eth_getTransactionCount", ACCOUNT, "latest") == "0x7"
+
+
+@pytest.mark.parametrize("mines", [False, True], ids=["idle", "a block between two parts"])
+def test_no_decision_adds_more_blocks_of_a_file_than_one_part_has(
+    saved: dict[str, Any], monkeypatch: pytest.MonkeyPatch, mines: bool
+) -> None:
+    """With all 120,000 blocks of a file in one decision, four nodes were too busy to agree on it."""
+    monkeypatch.setattr(state_file, "PART_BYTES", 4 * len(json.dumps(saved["blocks"][-1])))
+    with Network() as network:
+
+        def call(*request: Any) -> None:
+            if mines:
+                network.rpc("n0", "anvil_mine", 1, 1000)
+            network.rpc("n0", *request)
+
+        added: list[int] = []
+        network.chain.feed.subscribe(lambda news: added.append(len(news.added)), NewHead)
+        state_file.load(SimpleNamespace(call=call), saved, pytest.fail)
+        assert max(added) <= 4
+        assert_loaded(network, saved)
+
+
+def test_blocks_with_more_parts_wait_for_the_last_part(saved: dict[str, Any]) -> None:
+    older = {**saved, "blocks": saved["blocks"][:10], "more_parts": True}
+    newer = {"accounts": {}, "blocks": saved["blocks"][10:]}
+    with Network() as network:
+        network.rpc("n0", "anvil_loadState", "0x" + json.dumps(older).encode().hex())
+        assert network.heights == {0}
+        network.rpc("n0", "anvil_loadState", "0x" + json.dumps(newer).encode().hex())
+        assert_loaded(network, saved)
