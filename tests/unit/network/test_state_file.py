@@ -2,11 +2,13 @@
 
 import gzip
 import json
+from types import SimpleNamespace
 
 import pytest
 
 from evmesh.network import state_file
 from evmesh.network.failures import BadInput
+from evmesh.node.crypto.hashes import keccak256
 
 STATE = {"accounts": {"0x" + "aa" * 20: {"nonce": 1, "balance": "0x7", "code": "0x", "storage": {}}}}
 TEXT = json.dumps(STATE)
@@ -50,3 +52,33 @@ def test_a_mistake_names_the_file_and_the_cause(tmp_path, content, reason):
         state_file.read(path)
     assert "state.json" in str(caught.value)
     assert reason in f"{caught.value} {caught.value.hint}"
+
+
+def sent_accounts(accounts):
+    """The accounts in the requests that load them, in their order."""
+    requests = []
+    state_file.load(SimpleNamespace(call=lambda _, dump: requests.append(dump)), {"accounts": accounts}, pytest.fail)
+    parts = [json.loads(gzip.decompress(bytes.fromhex(dump[2:]))) for dump in requests]
+    return [pair for part in parts for pair in part["accounts"].items()]
+
+
+def test_accounts_and_slots_are_loaded_in_the_order_of_their_tries(monkeypatch):
+    monkeypatch.setattr(state_file, "SLOTS_AT_ONCE", 4)
+    addresses = [bytes([number]) * 20 for number in range(10)]
+    sent = sent_accounts({"0x" + address.hex(): {} for address in addresses})
+    assert [name for name, _ in sent] == ["0x" + address.hex() for address in sorted(addresses, key=keccak256)]
+    sent = sent_accounts({"0x" + "aa" * 20: {"storage": {hex(slot): "0x1" for slot in range(10)}}})
+    slots = [int(slot, 16) for _, account in sent for slot in account["storage"]]
+    assert slots == sorted(range(10), key=lambda slot: keccak256(slot.to_bytes(32)))
+
+
+@pytest.mark.parametrize("name", ["", "nobody", "-1", "0x" + "ff" * 33])
+def test_an_invalid_address_or_slot_reaches_the_node_that_refuses_it(name):
+    accounts = {name: {"storage": {name: "0x1"}}}
+    assert dict(sent_accounts(accounts)) == accounts
+
+
+def test_the_later_spelling_of_a_slot_is_still_written_last():
+    spellings = ["0x01", "0x1", "1"]
+    [(_, account)] = sent_accounts({"0x" + "aa" * 20: {"storage": dict.fromkeys(spellings, "0x1")}})
+    assert list(account["storage"]) == spellings
