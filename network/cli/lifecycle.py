@@ -17,7 +17,7 @@ from evmesh.network.cluster.supervisor import Supervisor
 from evmesh.network.failures import BadInput, Disagreement, Failure
 
 ANVIL_SECONDS: Final = 60.0
-"""``down`` kills an ``evmesh anvil`` that saves no part of its state for so long. A request for one fails sooner."""
+"""``down`` kills ``evmesh anvil`` after so long without progress. A request for a part of the state fails sooner."""
 
 
 @click.command(

@@ -37,6 +37,6 @@ def save_newest_state(run: RunDirectory, target: Path) -> list[str]:
 
 
 def _show_progress(run: RunDirectory) -> None:
-    """``evmesh down`` waits for as long as the time of this file changes."""
+    """Touch the process record of ``evmesh anvil``. ``evmesh down`` waits while its modification time changes."""
     with suppress(OSError):
         os.utime(run.anvil_file)

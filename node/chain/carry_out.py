@@ -186,8 +186,8 @@ def _adopt(chain: Chain, position: Position, order: Adopt) -> Outcome:
     if header is None or not has_no_gaps(chain, header):
         return Outcome(position)
     batch = Batch()
-    if order.passed is not None:
-        batch.delete(schema.ground(order.passed))
+    if order.previous_end is not None:
+        batch.delete(schema.ground(order.previous_end))
     settings = replace(position.settings, base_fee=None, prev_randao=None)
     return Outcome(Position(order.head, position.root, settings), batch, returned=True, written=None)
 

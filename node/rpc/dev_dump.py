@@ -94,8 +94,8 @@ async def load_state(api: Api, dump: bytes) -> bool:
         for some in _portions(blocks):
             await api.dev.order(Keep(some))
         if "more_parts" not in flags:
-            passed = blocks[0].block.header.parent_hash if "continues" in flags else None
-            await api.dev.order(Adopt(blocks[-1].block.hash, passed))
+            previous_end = blocks[0].block.header.parent_hash if "continues" in flags else None
+            await api.dev.order(Adopt(blocks[-1].block.hash, previous_end))
     return True
 
 

@@ -50,7 +50,7 @@ class OpenDumps:
         return cursor
 
     def take(self, cursor: int) -> Iterator[Part]:
-        """The remaining parts. Works once, so a client that repeats a request cannot miss a part. Raises RpcError."""
+        """The remaining parts. A cursor works once: a repeated request must fail, not skip a part. Raises RpcError."""
         if cursor not in self._dumps:
             raise refused("this cursor is unknown, used or too old; start the dump again without one")
         return self._dumps.pop(cursor)
@@ -112,19 +112,19 @@ def _items(entries: Iterable[Json]) -> Iterator[bytes]:
 def _accounts(chain: Chain, view: StateView) -> Iterator[bytes]:
     """The JSON text between the braces of ``accounts``. Slot by slot, because one contract can have millions."""
     nodes = chain.nodes_of(view.root)
-    first = {account_key(account): account for account in chain.genesis.alloc}
-    slots = {slot_key(slot): slot for account in chain.genesis.alloc.values() for slot in account.storage}
+    genesis_addresses = {account_key(account): account for account in chain.genesis.alloc}
+    genesis_slots = {slot_key(slot): slot for account in chain.genesis.alloc.values() for slot in account.storage}
 
     def storage(root: Hash32) -> Iterator[bytes]:
         for index, (slot_hash, value) in enumerate(Trie(root, nodes).items()):
-            slot = slots.get(Hash32(slot_hash))
+            slot = genesis_slots.get(Hash32(slot_hash))
             if slot is None:
                 slot = int.from_bytes(chain.store.node(slot_hash) or b"", "big")
             word = rlp.as_int(rlp.decode(value), "storage value")
             yield (b"," if index else b"") + b'"0x%064x":"0x%064x"' % (slot, word)
 
     for index, (key, encoded) in enumerate(Trie(view.root, nodes).items()):
-        address = first.get(Hash32(key)) or chain.store.node(key)
+        address = genesis_addresses.get(Hash32(key)) or chain.store.node(key)
         if address is None or len(address) != 20:
             raise refused(f"the address of the account with key {to_data(key)} is not known")
         account = decode_account(encoded)

@@ -244,8 +244,8 @@ class Adopt:
     """Replace the chain's blocks by those up to a kept one. The state stays as it is."""
 
     head: Hash32
-    passed: Hash32 | None = None
-    """The last block of the previous part of a dump. It loses the state that it had as the head."""
+    previous_end: Hash32 | None = None
+    """The last block of the previous part of a dump. Nodes delete the state that it had as the head."""
 
 
 Order: TypeAlias = Write | Change | TakeSnapshot | Return | Rollback | Mine | Reset | Drop | Keep | Adopt
@@ -287,8 +287,8 @@ def _order_item(ordered: Ordered) -> list[rlp.Encodable]:
             return [ordered.id, 8, *(() if transaction is None else (transaction,))]
         case Keep(blocks):
             return [ordered.id, 9, [[kept.block.encode(), encode_receipts(kept.receipts)] for kept in blocks]]
-        case Adopt(head, passed):
-            return [ordered.id, 10, head, *(() if passed is None else (passed,))]
+        case Adopt(head, previous_end):
+            return [ordered.id, 10, head, *(() if previous_end is None else (previous_end,))]
 
 
 def decode_order(data: bytes) -> Ordered:

@@ -138,7 +138,7 @@ def every_order(head: Block) -> list[Order]:
         Drop(head.hash),
         Keep((KeptBlock(head, ()),)),
         Adopt(head.hash),
-        Adopt(head.hash, passed=head.header.parent_hash),
+        Adopt(head.hash, previous_end=head.header.parent_hash),
     ]
 
 
