@@ -22,7 +22,7 @@ from typing import Final, Protocol
 from evmesh.node.chain.chain import WrongGenesis
 from evmesh.node.chain.genesis import Genesis, GenesisError
 from evmesh.node.chain.store import CorruptDatabase
-from evmesh.node.config import ConfigError, NodeConfig, load_config
+from evmesh.node.config import SETUP_FILE, ConfigError, NodeConfig, load_config
 from evmesh.node.datadir import DATABASE_FOLDER, ChainServer, DataDir, EngineAddress, read_genesis
 from evmesh.node.evm.native import choice
 from evmesh.node.execution_client import ExecutionClient
@@ -157,6 +157,7 @@ def run(
         database = LmdbDatabase(folder, synced=not genesis.consensus.on_demand)
         try:
             new_keys = folder / NEW_KEYS_FILE
+            setup = Path(config.node.data_dir) / SETUP_FILE
             pinned = open_facts(Path(config.node.remote), runtime) if config.node.remote else None
 
             def node(settings: NodeConfig) -> Node:
@@ -177,8 +178,10 @@ def run(
                     execution=ExecutionClient(HttpClient(config.execution.url), jwt_secret, runtime.clock)
                     if jwt_secret
                     else None,
+                    setup=setup.exists(),
                 )
                 new_keys.unlink(missing_ok=True)
+                setup.unlink(missing_ok=True)
                 return made
 
             keys = [key for key in (validator_key, *more_keys) if key is not None]

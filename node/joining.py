@@ -26,15 +26,8 @@ from evmesh.node.consensus.bft.pivot import BftPivot
 from evmesh.node.consensus.journal import Journal
 from evmesh.node.consensus.pos.pivot import PosPivot
 from evmesh.node.crypto.secp256k1 import address_of_private_key
-from evmesh.node.node import (
-    Node,
-    check_engine,
-    genesis_validators,
-    http_config,
-    machine_of,
-    pos_rules,
-    switch_of,
-)
+from evmesh.node.engine_rules import check_engine, genesis_validators, pos_rules
+from evmesh.node.node import Node, http_config, machine_of, switch_of
 from evmesh.node.pool_follows import follow_head
 from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.protocols.fast_sync import FastSync, PivotProof

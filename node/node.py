@@ -24,12 +24,10 @@ from evmesh.node.consensus.doors import ChainDoor
 from evmesh.node.consensus.driver import ConsensusDriver
 from evmesh.node.consensus.engine import Engine
 from evmesh.node.consensus.journal import mark_new_keys
-from evmesh.node.consensus.pos.rules import PosRules
 from evmesh.node.consensus.proposer_settings import ProposerSettings
-from evmesh.node.consensus.validator_contract import VALIDATOR_CONTRACT, genesis_problem
-from evmesh.node.consensus.validators import Validator, ValidatorSet
 from evmesh.node.crypto.secp256k1 import address_of_private_key
 from evmesh.node.driven_chain import DrivenChain
+from evmesh.node.engine_rules import check_engine, genesis_validators, pos_rules
 from evmesh.node.evm.machine import VirtualMachine
 from evmesh.node.evm.native import choice
 from evmesh.node.execution_client import ExecutionClient
@@ -50,6 +48,7 @@ from evmesh.node.protocols.transactions import TransactionExchange
 from evmesh.node.rpc.backend import Backend, RpcLimits
 from evmesh.node.rpc.server import ServerConfig
 from evmesh.node.rpc.service import RpcService
+from evmesh.node.rpc.setup_port import SetupPort
 from evmesh.node.runtime.runtime import Runtime
 from evmesh.node.runtime.task_scope import TaskScope
 from evmesh.node.storage.append_file import AppendFile
@@ -59,7 +58,7 @@ from evmesh.node.telemetry.metrics import Metrics
 from evmesh.node.txpool.pool import PoolConfig, TxPool
 from evmesh.node.types.blocks import Header
 from evmesh.node.types.decisions import Drop, Ordered
-from evmesh.node.types.engines import BFT, INSTANT, ONLY_EVMESH, POS
+from evmesh.node.types.engines import BFT, INSTANT, POS
 from evmesh.node.version import CLIENT, VERSION
 
 DEMAND_PACE_MS: Final = 250
@@ -93,6 +92,7 @@ class Node:
         pinned: PinnedFacts | None = None,
         execution: ExecutionClient | None = None,
         make_switch: MakeSwitch = Switch,
+        setup: bool = False,
     ) -> None:
         """Raises ConfigError, WrongGenesis or CorruptDatabase. Does not listen yet.
 
@@ -101,6 +101,7 @@ class Node:
         ``pool_file``: keeps waiting transactions during a restart.
         ``pinned``: the state of another chain, if this chain starts from it.
         ``execution``: another program that executes the blocks, too (driven_chain.py).
+        ``setup``: clients and blocks at intervals wait until a program has set the chain up (rpc/setup_port.py).
         """
         check_engine(config, genesis)
         keys = [key for key in (validator_key, *more_keys) if key is not None]
@@ -186,6 +187,7 @@ class Node:
             http_config(config),
             metrics,
         )
+        self._setup = SetupPort(self.rpc) if setup else None
         self._task: asyncio.Task[None] | None = None
         self._stopping = asyncio.Event()
 
@@ -269,7 +271,7 @@ class Node:
         await self.switch.start()
         try:
             if self._listen_http:
-                await self.rpc.start()
+                await (self._setup or self.rpc).start()
         except BaseException:
             await self.switch.stop()
             raise
@@ -281,8 +283,7 @@ class Node:
             if self._sync is not None:
                 scope.spawn(self._sync.run(), "sync")
             scope.spawn(self.switch.wait_stopped(), "p2p")
-            if self.ledger is not None:
-                scope.spawn(self.ledger.make_blocks_at_intervals(), "blocks at intervals")
+            scope.spawn(self._make_blocks_after_setup(), "blocks at intervals")
             if self._orders is not None:
                 scope.spawn(self._orders.repeat(), "repeat orders")
             if self.driven is not None:
@@ -295,6 +296,12 @@ class Node:
             if self.config.node.state_history:
                 scope.spawn(self._prune(self.config.node.state_history), "pruning")
             await self._stopping.wait()
+
+    async def _make_blocks_after_setup(self) -> None:
+        if self._setup is not None:
+            await self._setup.serve_until_ended()
+        if self.ledger is not None:
+            await self.ledger.make_blocks_at_intervals()
 
     async def _prune(self, history: int) -> None:
         """Delete old states repeatedly, so that only about ``history`` final blocks have theirs."""
@@ -324,6 +331,8 @@ class Node:
 
     async def stop(self) -> None:
         """Stop serving clients, disconnect from peers and close the database. Does nothing if stopped."""
+        if self._setup is not None:
+            await self._setup.stop()
         await self.rpc.stop()
         self._stopping.set()
         if self._task is not None:
@@ -375,7 +384,8 @@ class Node:
 
     def ready_line(self) -> str:
         """The address, for standard output."""
-        return f"ready http={self.rpc.url} p2p={self.switch.listen_address} id={self.switch.node_id.hex()}"
+        url = (self._setup or self.rpc).url
+        return f"ready http={url} p2p={self.switch.listen_address} id={self.switch.node_id.hex()}"
 
     @property
     def head(self) -> Header:
@@ -427,60 +437,6 @@ def http_config(config: NodeConfig) -> ServerConfig:
         cors_origins=config.rpc.cors_origins,
         allowed_hosts=config.rpc.allowed_hosts,
     )
-
-
-def genesis_validators(genesis: Genesis) -> ValidatorSet:
-    """The validators of the genesis file. Raises ValueError if no chain can run with them."""
-    return ValidatorSet(Validator(validator.address, validator.weight) for validator in genesis.consensus.validators)
-
-
-def check_engine(config: NodeConfig, genesis: Genesis) -> None:
-    """Check that the configuration has the engine of the genesis file. Raises ConfigError."""
-    wanted, rules = config.consensus.engine, genesis.consensus
-    if wanted and wanted != rules.engine:
-        raise ConfigError(f"consensus.engine is {wanted!r}, but the genesis file's network runs {rules.engine!r}")
-    if not genesis.schedule.starts_merged:
-        raise ConfigError(
-            "the genesis file's chain begins with mined blocks, which evmesh cannot make: "
-            "set terminalTotalDifficulty to 0 and all block-numbered forks to 0"
-        )
-    if not rules.facts.alone and not rules.validators:
-        raise ConfigError(
-            "the genesis file names no validators: add config.evmesh.validators, "
-            f"or use engine {INSTANT.name} for one node"
-        )
-    if rules.dev and config.node.state_history:
-        raise ConfigError("node.state_history: a development chain needs all states; leave it at 0")
-    if config.node.sync == "fast" and (rules.dev or rules.facts.alone):
-        raise ConfigError(
-            "node.sync: must be full, because a development chain needs all states, and engine instant has no peers"
-        )
-    if config.execution.url and not rules.facts.runs_elsewhere:
-        raise ConfigError(f"execution.url: {ONLY_EVMESH}")
-    if rules.facts.in_slots:
-        pos_rules(genesis)
-    contract = genesis.alloc.get(VALIDATOR_CONTRACT)
-    if rules.facts.validators_in_state and contract is not None and contract.code:
-        validators = genesis_validators(genesis)
-        problem = genesis_problem(contract.storage, validators)
-        if problem:
-            raise ConfigError(f"the genesis file's validator contract does not fit config.evmesh.validators: {problem}")
-
-
-def pos_rules(genesis: Genesis) -> PosRules:
-    """The rules of a pos network from its genesis file. Raises ConfigError."""
-    rules = genesis.consensus
-    try:
-        return PosRules(
-            genesis.chain_id,
-            genesis.block().hash,
-            genesis_validators(genesis),
-            genesis.timestamp * 1000,
-            rules.slot_ms,
-            rules.slots_per_epoch,
-        )
-    except ValueError as error:
-        raise ConfigError(f"the genesis file's config.evmesh: {error}") from None
 
 
 def _address(text: str) -> Address:

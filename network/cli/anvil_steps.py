@@ -15,8 +15,8 @@ from evmesh.network import interrupts, state_file
 from evmesh.network.cli.anvil_settings import settings_of
 from evmesh.network.cli.output import Output
 from evmesh.network.cli.start import stay
-from evmesh.network.client import NodeClient
-from evmesh.network.cluster import leftovers, port_holders, ports
+from evmesh.network.client import NodeClient, RpcError
+from evmesh.network.cluster import chain_setup, leftovers, port_holders, ports
 from evmesh.network.cluster.newest_state import save_newest_state
 from evmesh.network.cluster.observer import paused_nodes
 from evmesh.network.cluster.process import record_of
@@ -45,6 +45,7 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
     if target is not None and not target.parent.is_dir():
         out.progress(f"warning: there is no folder {target.parent}; make it, or the state cannot be saved there")
     directory = begin(manifest, report=out.progress)
+    needs_setup = flags["no_create2"] or (source, flags["base_fee"], flags["timestamp"]) != (None, None, None)
     saver: threading.Thread | None = None
     ending = threading.Event()
     prepared = keep_files = False
@@ -57,12 +58,26 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
         if directory.path.exists():
             say(f"the network's files are kept; continue with: evmesh up --resume --name {directory.name}", sys.stderr)
 
+    def set_up() -> None:
+        nonlocal loaded
+        if not needs_setup:
+            return
+        with chain_setup.setting_up(directory) as client:
+            if flags["no_create2"]:
+                client.call("anvil_setCode", FACTORY, "0x")
+            if source is not None and loaded is not None:
+                _load(client, source, loaded, out)
+            if flags["base_fee"] is not None:
+                client.call("anvil_setNextBlockBaseFeePerGas", flags["base_fee"])
+            if flags["timestamp"] is not None:
+                client.call("evm_setTime", flags["timestamp"])
+        loaded = None  # it can take gigabytes
+
     def prepare() -> None:
-        nonlocal loaded, prepared, saver
-        network = directory.network()
-        with closing(NodeClient(network.nodes[0].url, network.nodes[0].name)) as client:
-            _prepare(client, network, loaded, flags, out)
-        loaded, prepared = None, True
+        nonlocal prepared, saver
+        if flags["config_out"] is not None:
+            _write_config(flags["config_out"], directory.network())
+        prepared = True
         if target is not None and flags["state_interval"] is not None:
             again = (directory, target, flags["state_interval"], ending)
             thread = threading.Thread(target=_save_again, args=again, daemon=True)
@@ -91,7 +106,10 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
         try:
             record_of(os.getpid(), 0, 0).write(directory.anvil_file)
             directory.add_artifacts(*flags["artifacts"])
-            stay(server, directory, False, out, prepare, finish, kept=False, console=not flags["disable_console_log"])
+            if needs_setup:
+                chain_setup.announce(directory)
+            console = not flags["disable_console_log"]
+            stay(server, directory, False, out, prepare, finish, kept=False, console=console, after_start=set_up)
         except Busy as busy:  # another program took a port after the check; the message has all that the logs say
             raise Busy(busy.sentence, _OTHER_PORT, busy.log, **busy.facts) from None
         except Failure as failure:
@@ -114,31 +132,24 @@ def _with_first_port(manifest: Manifest, port: int) -> Manifest:
     return replace(manifest, node={"n0": NodeManifest(port=port)})
 
 
-def _prepare(
-    client: NodeClient, network: NetworkFile, state: dict[str, Any] | None, flags: dict[str, Any], out: Output
-) -> None:
-    """Do what the options ask for after the start."""
-    if flags["no_create2"]:
-        client.call("anvil_setCode", FACTORY, "0x")
-    if state is not None:
+def _load(client: NodeClient, source: Path, state: dict[str, Any], out: Output) -> None:
+    try:
         state_file.load(client, state, lambda problem: out.progress(f"warning: {problem}"))
-    if flags["base_fee"] is not None:
-        client.call("anvil_setNextBlockBaseFeePerGas", flags["base_fee"])
-    if flags["timestamp"] is not None:
-        client.call("evm_setTime", flags["timestamp"])
-    if flags["config_out"] is not None:
-        _write_config(flags["config_out"], network, client)
+    except RpcError as error:
+        raise Failure(f"{state_file.file_at(source)} cannot be loaded: {error.sentence}") from None
 
 
-def _write_config(path: Path, network: NetworkFile, client: NodeClient) -> None:
+def _write_config(path: Path, network: NetworkFile) -> None:
     """In anvil's format."""
     accounts = funded_accounts(network)
+    with closing(NodeClient(network.nodes[0].url, network.nodes[0].name)) as client:
+        gas_price = int(client.call("eth_gasPrice"), 16)
     document = {
         "available_accounts": [account.checksummed.lower() for account in accounts],
         "private_keys": [to_data(account.private_key) for account in accounts],
         "wallet": {"mnemonic": network.mnemonic, "derivation_path": f"{network.derivation_path}/"},
         "base_fee": str(network.base_fee),
-        "gas_price": str(int(client.call("eth_gasPrice"), 16)),
+        "gas_price": str(gas_price),
         "gas_limit": str(network.gas_limit),
         "genesis_timestamp": str(network.genesis_timestamp),
     }

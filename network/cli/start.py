@@ -21,7 +21,7 @@ from evmesh.network.cluster.run_directory import NetworkFile, NodeEntry, RunDire
 from evmesh.network.cluster.start_turn import turn_to_start
 from evmesh.network.cluster.supervisor import Supervisor
 from evmesh.network.cluster.warm_server import WarmServer
-from evmesh.network.failures import EXIT_INTERRUPTED, BadInput, Busy, Disagreement
+from evmesh.network.failures import EXIT_INTERRUPTED, BadInput, Busy, Disagreement, Failure
 from evmesh.network.fork_source import Source
 from evmesh.network.manifest import Manifest, load_manifest
 from evmesh.network.provision import GENESIS_FILE, begin, choose_page, free_page_port, funded_accounts, genesis_balances
@@ -62,11 +62,12 @@ def stay(
     before_stop: Callable[[], None] = lambda: None,
     kept: bool = True,
     console: bool = True,
+    after_start: Callable[[], None] = lambda: None,
 ) -> None:
     """Start a network's nodes; stay until Ctrl-C unless detached. Raises Failure.
 
-    ``before_ready`` is called after the nodes' start, before the user sees that they are ready, and ``before_stop``
-    before they stop.
+    ``after_start`` is called as soon as the nodes run, and ``before_ready`` before the user sees that they are ready.
+    If one of them raises Failure, the nodes are stopped. ``before_stop`` is called before they stop at Ctrl-C.
     ``kept``: the network can be continued later. ``console``: print what contracts say.
     """
     network = run.network()
@@ -75,7 +76,7 @@ def stay(
     with interrupts.RunningNodes():
         try:
             with interrupts.Unwrapped():
-                _start_and_watch(supervisor, server, network, detach, out, before_ready, console)
+                _start_and_watch(supervisor, server, network, detach, out, after_start, before_ready, console)
         except KeyboardInterrupt as reason:
             before_stop()
             _stop(supervisor, out, kept)
@@ -92,6 +93,7 @@ def _start_and_watch(
     network: NetworkFile,
     detach: bool,
     out: Output,
+    after_start: Callable[[], None],
     before_ready: Callable[[], None],
     console: bool,
 ) -> None:
@@ -101,9 +103,10 @@ def _start_and_watch(
     accounts = funded_accounts(network)
     out.lines(banner(network, accounts, genesis_balances(run)).split("\n"))
     supervisor.start(server)
+    _call_or_stop(after_start, supervisor)
     supervisor.open_page()
     connected = supervisor.wait_connected()
-    before_ready()
+    _call_or_stop(before_ready, supervisor)
     supervisor.judge()
     elapsed = processes.seconds_since_start()
     statuses = observe(run)
@@ -160,6 +163,14 @@ def _start_and_watch(
     out.progress("all nodes have stopped")
     if crashed:
         raise readiness.startup_failure(run, crashed[0], "has ended by itself")
+
+
+def _call_or_stop(step: Callable[[], None], supervisor: Supervisor) -> None:
+    try:
+        step()
+    except Failure:
+        supervisor.stop()
+        raise
 
 
 def _node_json(node: NodeEntry, run: RunDirectory) -> dict[str, Any]:

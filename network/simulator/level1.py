@@ -40,7 +40,8 @@ from evmesh.node.consensus.pos.statement_pool import EPOCHS_KEPT, HEADERS_MAX
 from evmesh.node.consensus.validator_contract import VALIDATOR_CONTRACT, ValidatorReader
 from evmesh.node.consensus.validators import ValidatorSet
 from evmesh.node.crypto.secp256k1 import address_of_private_key
-from evmesh.node.node import MakeSwitch, Node, genesis_validators
+from evmesh.node.engine_rules import genesis_validators
+from evmesh.node.node import MakeSwitch, Node
 from evmesh.node.primitives.scalars import Address
 from evmesh.node.storage import schema
 from evmesh.node.storage.database import Batch

@@ -119,6 +119,12 @@ class Dispatcher:
         self._requests = 0
         """Number of requests and batches so far. A batch reads it to see whether other clients sent requests."""
 
+    def adding(self, method: Method) -> Dispatcher:
+        """A copy of this dispatcher with one more method."""
+        other = copy(self)
+        other._methods = {**self._methods, method.name: method}
+        return other
+
     def refusing(self, names: Iterable[str], error: RpcError) -> Dispatcher:
         """A copy of this dispatcher in which the named methods raise ``error``."""
 

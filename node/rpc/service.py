@@ -82,8 +82,8 @@ class RpcService(RpcServer):
             "a page of another site may not move accounts or state of this network; start it with --cors and the page's"
             " origin to allow that (evmesh anvil: --allow-origin)"
         )
-        restricted = dispatcher.refusing(DEV_METHODS, other_site)
-        super().__init__(self.api, config, backend.limits, dispatcher, restricted, metrics)
+        self.restricted = dispatcher.refusing(DEV_METHODS, other_site)
+        super().__init__(self.api, config, backend.limits, dispatcher, self.restricted, metrics)
 
     async def stop(self) -> None:
         """Close the port and unsubscribe from the chain. May be called twice."""

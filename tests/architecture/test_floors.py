@@ -33,6 +33,7 @@ ROOF_FILES = (
     "node.config",
     "node.datadir",
     "node.driven_chain",
+    "node.engine_rules",
     "node.execution_client",
     "node.joining",
     "node.keys",

@@ -12,7 +12,7 @@ import subprocess
 import sys
 import threading
 import time
-from contextlib import closing, contextmanager
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -25,26 +25,10 @@ from evmesh.network.cluster.process import write_json
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import Failure
 from evmesh.network.interrupts import ECHO_SECONDS
+from tests.cluster.anvil_command import DEPLOYER, OTHER, anvil, setup_client, state_with_slots
 
 DUMP = Path(__file__).parents[1] / "unit" / "rpc" / "anvil_dump.json"
 """Of anvil 1.7.1: four blocks."""
-OTHER = "0x" + "cd" * 20
-DEPLOYER = "0x4e59b44847b379578588920ca78fbf26c0b4956c"
-
-
-@contextmanager
-def anvil(shell, *words):
-    """A client of a network that ends as after Ctrl-C."""
-    process = shell.start("anvil", "--nodes", "1", "--port", "0", *map(str, words))
-    try:
-        address = next(line.split()[-1] for line in process.stdout if line.startswith("Listening on "))
-        client = NodeClient(f"http://{address}")
-        yield client
-        client.close()
-    finally:
-        process.send_signal(signal.SIGINT)
-        _, err = process.communicate()
-    assert err.endswith("stopped\n"), err
 
 
 def test_a_state_goes_from_one_run_to_the_next(shell, tmp_path):
@@ -79,16 +63,6 @@ def test_a_public_host_name_is_answered_if_vhosts_has_it(shell):
         assert status == 403
         assert text.startswith("invalid host specified")
         assert "--vhosts" in text
-
-
-def state_with_slots(path, count):
-    """Write a state in which OTHER has so many slots. Returns the last one and its value."""
-    chance = random.Random(1)
-    storage = {"0x" + chance.randbytes(32).hex(): "0x" + chance.randbytes(32).hex() for _ in range(count)}
-    path.write_text(
-        json.dumps({"accounts": {OTHER: {"nonce": 3, "balance": "0x7", "code": "0x00", "storage": storage}}})
-    )
-    return storage.popitem()
 
 
 def test_a_state_that_is_larger_than_a_request(shell, tmp_path):
@@ -141,13 +115,12 @@ def test_a_state_that_is_too_large_to_load_does_not_replace_the_file(shell, tmp_
 
 
 def test_ctrl_c_during_the_load_loses_nothing(shell, tmp_path):
-    state, port = tmp_path / "state.json", pick_free("127.0.0.1", 1)[0]
+    state = tmp_path / "state.json"
     state_with_slots(state, 100_000)
-    process = shell.start("anvil", "--nodes", "1", "--port", str(port), "--state", str(state))
-    client = NodeClient(f"http://127.0.0.1:{port}")
-    while process.poll() is None and not (client.healthy() and client.balance(bytes.fromhex(OTHER[2:]))):
-        time.sleep(0.02)
-    client.close()
+    process = shell.start("anvil", "--nodes", "1", "--port", "0", "--state", str(state))
+    with closing(setup_client(shell, process)) as client:
+        while not client.balance(bytes.fromhex(OTHER[2:])):
+            time.sleep(0.02)
     process.send_signal(signal.SIGINT)
     process.communicate()
     assert len(json.loads(state.read_bytes())["accounts"][OTHER]["storage"]) == 100_000
@@ -285,10 +258,11 @@ runpy.run_module("evmesh.network", run_name="__main__")
 """
 
 
-def test_a_lost_race_for_the_port_leaves_no_network(shell, tmp_path):
+@pytest.mark.parametrize("setup", [[], ["--no-create2"]])
+def test_a_lost_race_for_the_port_leaves_no_network(shell, tmp_path, setup):
     port = pick_free("127.0.0.1", 1)[0]
     done = subprocess.run(
-        [sys.executable, "-c", TAKE_THE_PORT_LATE, "anvil", "--nodes", "1", "--port", str(port)],
+        [sys.executable, "-c", TAKE_THE_PORT_LATE, "anvil", "--nodes", "1", *setup, "--port", str(port)],
         capture_output=True,
         text=True,
         env={**shell.environment, "XDG_STATE_HOME": str(tmp_path)},

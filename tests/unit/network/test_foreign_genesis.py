@@ -11,7 +11,7 @@ from evmesh.network.fork_needs import with_needs
 from evmesh.network.genesis import adopt_genesis
 from evmesh.network.manifest import Manifest
 from evmesh.node.chain.genesis import Genesis, genesis_from_json
-from evmesh.node.node import pos_rules
+from evmesh.node.engine_rules import pos_rules
 from evmesh.node.primitives.scalars import Address
 from tests.unit.network.genesis_forms import (
     CLIQUE,

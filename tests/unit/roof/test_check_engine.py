@@ -3,7 +3,7 @@
 import pytest
 
 from evmesh.node.config import ConfigError, ConsensusSettings, NodeConfig
-from evmesh.node.node import check_engine
+from evmesh.node.engine_rules import check_engine
 from tests.builders import make_genesis
 
 VALIDATORS = [{"address": "0x" + "01" * 20, "weight": 1}]
