@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from functools import partial
 from typing import Final
 
 import click
@@ -145,7 +146,10 @@ def restart(
     head = highest or 0
     if head > first:
         with progress(f"{node} catches up", head, out.as_json) as bar:
-            wait_caught_up(client, others, first, head, timeout, bar.at, lambda: _require_running(run, node), measure)
+            total, watch = head, partial(_require_running, run, node)
+            head = wait_caught_up(
+                client, others, first, head, timeout, lambda number: bar.at(min(number, total)), watch, measure
+            )
     if measure is DECISIONS and highest is not None:
         head = client.block_number()  # the report counts blocks
     synced = max(0, head - first_block)

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Final
 
 from evmesh.network.client import NodeClient, ask_all
@@ -47,12 +49,36 @@ def wait_caught_up(
     report: Callable[[int], None],
     watch: Callable[[], None] = lambda: None,
     measure: Measure = BLOCKS,
-) -> None:
+) -> int:
     """Wait until ``node`` has synced from block or decision ``first`` to ``head``. Raises TimedOut.
 
-    Without ``seconds`` it waits as long as the node gains on the ``others``. A rising head would not be enough, because
-    a ``pos`` node that is cut off makes blocks of its own. ``watch`` runs before each poll and may raise; ``report``
-    gets the number that the node has reached.
+    That can take minutes, so it then waits for what the ``others`` have added meanwhile, as long as that gets less.
+    Returns the last number that it has waited for. ``watch`` runs before each poll and may raise; ``report`` gets the
+    number that the node has reached.
+    """
+    began = time.monotonic()
+    _wait_for(node, others, first, head, seconds, report, watch, measure)
+    with suppress(TimedOut):
+        while 0 < (newest := highest_head(others, measure) or head) - head < head - first:
+            left = None if seconds is None else max(0.0, began + seconds - time.monotonic())
+            _wait_for(node, others, head, newest, left, report, watch, measure)
+            first, head = head, newest
+    return head
+
+
+def _wait_for(
+    node: NodeClient,
+    others: Sequence[NodeClient],
+    first: int,
+    head: int,
+    seconds: float | None,
+    report: Callable[[int], None],
+    watch: Callable[[], None],
+    measure: Measure,
+) -> None:
+    """Without ``seconds``, wait as long as the node gains on the ``others``.
+
+    A rising head would not be enough, because a ``pos`` node that is cut off makes blocks of its own.
     """
     number, behind = first, head - first
     limit = STALL_SECONDS if seconds is None else seconds

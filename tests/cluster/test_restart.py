@@ -72,6 +72,22 @@ def test_the_wait_goes_on_while_the_node_gains_on_the_others(behind_and_ahead):
     assert seen == list(range(1, 11))
 
 
+def test_the_wait_includes_the_blocks_that_the_others_have_made_meanwhile(behind_and_ahead):
+    behind, ahead = behind_and_ahead
+
+    def step(number):
+        mine(behind, *([ahead] if number % 2 else []))
+
+    reached = catching_up.wait_caught_up(behind, [ahead], 0, 10, 60, step)
+    assert behind.block_number() >= ahead.block_number() - 2
+    assert 10 < reached <= behind.block_number()
+
+
+def test_the_wait_ends_if_the_others_stay_as_far_ahead(behind_and_ahead):
+    behind, ahead = behind_and_ahead
+    assert catching_up.wait_caught_up(behind, [ahead], 0, 10, 60, lambda number: mine(behind, ahead)) == 10
+
+
 def test_a_node_that_only_makes_blocks_of_its_own_is_not_waited_for(behind_and_ahead):
     behind, ahead = behind_and_ahead
     mine(behind)
