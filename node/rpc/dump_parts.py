@@ -81,7 +81,7 @@ def _text(chain: Chain, head: Header) -> Iterator[bytes]:
     }
     # choose the state and the blocks before the first part, because users can change both during the dump
     accounts = _accounts(chain, chain.view_at(head))
-    hashes = [block_hash for _, block_hash in chain.store.canonical_hashes(chain.first_number, head.number)]
+    hashes = _hashes_up_to(chain, head)
     with_transactions: list[Hash32] = []
 
     def blocks() -> Iterator[Json]:
@@ -101,6 +101,24 @@ def _text(chain: Chain, head: Header) -> Iterator[bytes]:
     yield b'],"transactions":['
     yield from _items(transactions())
     yield b'],"historical_states":null}'
+
+
+def _hashes_up_to(chain: Chain, head: Header) -> list[Hash32]:
+    """The hashes of ``head`` and its ancestors, the oldest first.
+
+    Users can revert blocks while the dump waits for its worker, or while it reads. It then follows the parent hashes
+    back to the canonical chain.
+    """
+    reverted: list[Hash32] = []
+    header: Header | None = head
+    while header is not None:
+        if chain.store.written_hash(header.number) == header.hash:
+            hashes = [block_hash for _, block_hash in chain.store.canonical_hashes(chain.first_number, header.number)]
+            if hashes[-1:] == [header.hash]:
+                return hashes + reverted[::-1]
+        reverted.append(header.hash)
+        header = chain.header_by_hash(header.parent_hash)
+    return reverted[::-1]
 
 
 def _items(entries: Iterable[Json]) -> Iterator[bytes]:

@@ -52,6 +52,19 @@ async def test_the_parts_are_the_dump_at_the_time_of_the_first_request(dev, rpc,
     assert [entry["info"]["transaction_hash"] for entry in document["transactions"]] == sent
 
 
+@pytest.mark.parametrize(
+    "changes", [[("anvil_rollback", 2)], [("anvil_rollback", 2), ("anvil_mine", 3)], [("anvil_reset",)]]
+)
+async def test_a_dump_that_has_waited_for_its_worker_has_the_blocks_of_its_head(dev, rpc, changes):
+    for _ in range(3):
+        await pay(dev, rpc)
+    whole = gzip.decompress(bytes.fromhex((await dev.ask("anvil_dumpState"))[2:]))
+    parts = dump_parts.dump_parts(dev.chain, dev.chain.head)
+    for change in changes:
+        await dev.ask(*change)
+    assert json.loads(b"".join(part.text for part in parts)) == json.loads(whole)
+
+
 async def test_a_cursor_works_once(dev):
     cursor = (await dev.ask(METHOD))["next"]
     await dev.ask(METHOD, cursor)
