@@ -64,10 +64,16 @@ def _document(content: bytes, path: Path) -> object:
     return text if text.startswith("0x") else json_of(text, path)
 
 
-def load(client: NodeClient, state: Json, warn: Callable[[str], None]) -> None:
+def load(
+    client: NodeClient, state: Json, warn: Callable[[str], None], on_part: Callable[[int], None] = lambda percent: None
+) -> None:
     """Write the accounts of a ``read`` state to the network, and continue after its last block. Raises Failure."""
-    for part in _parts((*_accounts(state["accounts"]), *_blocks(state, warn))):
+    pieces = (*_accounts(state["accounts"]), *_blocks(state, warn))
+    done = 0
+    for part in _parts(pieces):
         client.call("anvil_loadState", to_data(gzip.compress(json.dumps(part).encode(), compresslevel=6)))
+        done += len(part["accounts"]) + len(part["blocks"])
+        on_part(100 * done // max(1, len(pieces)))
 
 
 def _parts(pieces: Iterable[Json]) -> Iterator[Json]:

@@ -6,6 +6,7 @@ import json
 import os
 import sys
 import threading
+import time
 from contextlib import closing, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -14,6 +15,7 @@ from typing import Any, Final
 from evmesh.network import interrupts, state_file
 from evmesh.network.cli.anvil_settings import settings_of
 from evmesh.network.cli.output import Output
+from evmesh.network.cli.progress import LINE_SECONDS
 from evmesh.network.cli.start import stay
 from evmesh.network.client import NodeClient, RpcError
 from evmesh.network.cluster import chain_setup, leftovers, port_holders, ports
@@ -133,8 +135,16 @@ def _with_first_port(manifest: Manifest, port: int) -> Manifest:
 
 
 def _load(client: NodeClient, source: Path, state: dict[str, Any], out: Output) -> None:
+    spoken = time.monotonic()
+
+    def show(percent: int) -> None:
+        nonlocal spoken
+        if time.monotonic() - spoken >= LINE_SECONDS:
+            spoken = time.monotonic()
+            out.progress(f"loading the state: {percent} %")
+
     try:
-        state_file.load(client, state, lambda problem: out.progress(f"warning: {problem}"))
+        state_file.load(client, state, lambda problem: out.progress(f"warning: {problem}"), show)
     except RpcError as error:
         raise Failure(f"{state_file.file_at(source)} cannot be loaded: {error.sentence}") from None
 

@@ -62,6 +62,13 @@ def sent_accounts(accounts):
     return [pair for part in parts for pair in part["accounts"].items()]
 
 
+def test_the_progress_counts_the_parts_of_a_large_account(monkeypatch):
+    monkeypatch.setattr(state_file, "SLOTS_AT_ONCE", 4)
+    state, seen = {"accounts": {"0x" + "aa" * 20: {"storage": {hex(slot): "0x1" for slot in range(16)}}}}, []
+    state_file.load(SimpleNamespace(call=lambda *request: True), state, pytest.fail, seen.append)
+    assert seen == [25, 50, 75, 100]
+
+
 def test_accounts_and_slots_are_loaded_in_the_order_of_their_tries(monkeypatch):
     monkeypatch.setattr(state_file, "SLOTS_AT_ONCE", 4)
     addresses = [bytes([number]) * 20 for number in range(10)]
