@@ -283,7 +283,8 @@ class Node:
             if self._sync is not None:
                 scope.spawn(self._sync.run(), "sync")
             scope.spawn(self.switch.wait_stopped(), "p2p")
-            scope.spawn(self._make_blocks_after_setup(), "blocks at intervals")
+            if self.ledger is not None or self._setup is not None:
+                scope.spawn(self._make_blocks_after_setup(), "blocks at intervals")
             if self._orders is not None:
                 scope.spawn(self._orders.repeat(), "repeat orders")
             if self.driven is not None:
