@@ -67,7 +67,10 @@ def _document(content: bytes, path: Path) -> object:
 def load(
     client: NodeClient, state: Json, warn: Callable[[str], None], on_part: Callable[[int], None] = lambda percent: None
 ) -> None:
-    """Write the accounts of a ``read`` state to the network, and continue after its last block. Raises Failure."""
+    """Write the accounts of a ``read`` state to the network, and continue after its last block. Raises Failure.
+
+    After each part, ``on_part`` gets the percentage that is loaded.
+    """
     pieces = (*_accounts(state["accounts"]), *_blocks(state, warn))
     done = 0
     for part in _parts(pieces):

@@ -25,7 +25,7 @@ POOL_ORDERS: Final = ("fees", "fifo")
 SYNC_MODES: Final = ("full", "fast")
 LOOPBACK: Final = ("127.0.0.1", "::1", "localhost")
 SETUP_FILE: Final = "setup"
-"""If the data directory has this file, the node deletes it and starts with a setup (rpc/setup_port.py)."""
+"""A node deletes this file from its data directory, and then opens only a temporary port (rpc/setup_port.py)."""
 
 
 class ConfigError(ValueError):

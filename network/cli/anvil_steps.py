@@ -6,7 +6,6 @@ import json
 import os
 import sys
 import threading
-import time
 from contextlib import closing, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -15,7 +14,7 @@ from typing import Any, Final
 from evmesh.network import interrupts, state_file
 from evmesh.network.cli.anvil_settings import settings_of
 from evmesh.network.cli.output import Output
-from evmesh.network.cli.progress import LINE_SECONDS
+from evmesh.network.cli.progress import Progress
 from evmesh.network.cli.start import stay
 from evmesh.network.client import NodeClient, RpcError
 from evmesh.network.cluster import chain_setup, leftovers, port_holders, ports
@@ -73,7 +72,7 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
                 client.call("anvil_setNextBlockBaseFeePerGas", flags["base_fee"])
             if flags["timestamp"] is not None:
                 client.call("evm_setTime", flags["timestamp"])
-        loaded = None  # it can take gigabytes
+        loaded = None  # frees up to gigabytes of memory
 
     def prepare() -> None:
         nonlocal prepared, saver
@@ -135,14 +134,7 @@ def _with_first_port(manifest: Manifest, port: int) -> Manifest:
 
 
 def _load(client: NodeClient, source: Path, state: dict[str, Any], out: Output) -> None:
-    spoken = time.monotonic()
-
-    def show(percent: int) -> None:
-        nonlocal spoken
-        if time.monotonic() - spoken >= LINE_SECONDS:
-            spoken = time.monotonic()
-            out.progress(f"loading the state: {percent} %")
-
+    show = (lambda percent: None) if out.quiet else Progress("state loaded, in percent", None).at
     try:
         state_file.load(client, state, lambda problem: out.progress(f"warning: {problem}"), show)
     except RpcError as error:

@@ -29,7 +29,7 @@ class Output:
     def __init__(self, as_json: bool = False, only_shows: bool = False, quiet: bool = False) -> None:
         """``quiet``: nothing but errors."""
         self.as_json = as_json
-        self._quiet = quiet
+        self.quiet = quiet
         self._only_shows = only_shows
 
     @contextmanager
@@ -43,7 +43,7 @@ class Output:
 
     def line(self, text: str = "") -> None:
         """A line of data for people, line ends in it written out; silent with --json."""
-        if not self.as_json and not self._quiet:
+        if not self.as_json and not self.quiet:
             with self._reader_may_leave():
                 say(text)
 
@@ -89,14 +89,14 @@ class Output:
 
     def progress(self, text: str) -> None:
         """Print a progress message to standard error."""
-        if not self._quiet:
+        if not self.quiet:
             say(text, sys.stderr)
 
     def table(
         self, columns: Sequence[str], rows: Sequence[Sequence[str]], note: str = "", wrap_text: bool = False
     ) -> None:
         """Print a table. ``note`` follows its last row. ``wrap_text``: the last column has sentences."""
-        if self.as_json or self._quiet:
+        if self.as_json or self.quiet:
             return
         if is_terminal(sys.stdout) and "NO_COLOR" not in os.environ:
             _print_rich(TerminalTable(columns, rows, wrap_text), note)

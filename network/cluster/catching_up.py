@@ -52,53 +52,43 @@ def wait_caught_up(
 ) -> int:
     """Wait until ``node`` has synced from block or decision ``first`` to ``head``. Raises TimedOut.
 
-    That can take minutes, so it then waits for what the ``others`` have added meanwhile, as long as that gets less.
-    Returns the last number that it has waited for. ``watch`` runs before each poll and may raise; ``report`` gets the
-    number that the node has reached.
+    Without ``seconds`` it waits as long as the node gains on the ``others``. A rising head would not be enough, because
+    a ``pos`` node that is cut off makes blocks of its own. ``watch`` runs before each poll and may raise; ``report``
+    gets the number that the node has reached.
+
+    The others make more blocks meanwhile. It also waits for those, again and again while they become fewer. Returns the
+    last number that the node has reached in this way.
     """
-    began = time.monotonic()
-    _wait_for(node, others, first, head, seconds, report, watch, measure)
-    with suppress(TimedOut):
-        while 0 < (newest := highest_head(others, measure) or head) - head < head - first:
-            left = None if seconds is None else max(0.0, began + seconds - time.monotonic())
-            _wait_for(node, others, head, newest, left, report, watch, measure)
-            first, head = head, newest
-    return head
+    number, began = first, time.monotonic()
 
-
-def _wait_for(
-    node: NodeClient,
-    others: Sequence[NodeClient],
-    first: int,
-    head: int,
-    seconds: float | None,
-    report: Callable[[int], None],
-    watch: Callable[[], None],
-    measure: Measure,
-) -> None:
-    """Without ``seconds``, wait as long as the node gains on the ``others``.
-
-    A rising head would not be enough, because a ``pos`` node that is cut off makes blocks of its own.
-    """
-    number, behind = first, head - first
-    limit = STALL_SECONDS if seconds is None else seconds
-
-    def arrived() -> bool:
+    def arrived(goal: int) -> bool:
         nonlocal number
         watch()
         number = measure.of(node)
         report(number)
-        return number >= head
+        return number >= goal
 
-    while True:
-        try:
-            return wait_until(arrived, limit, "")
-        except TimedOut:
-            where = f"{node.name} runs, but is at {measure.unit} #{number} of #{head}"
-            if seconds is not None:
-                hint = "evmesh status shows its head; without --timeout, restart waits as long as it catches up"
-                raise TimedOut(f"{where} after {patient(limit):g} s", hint) from None
-            before, behind = behind, (highest_head(others, measure) or head) - number
-            if behind >= before:
-                hint = f"evmesh status shows the faults and its peers, evmesh logs {node.name} what it does"
-                raise TimedOut(f"{where} and has not come closer for {patient(limit):g} s", hint) from None
+    def wait_for(goal: int, limit: float) -> None:
+        behind = goal - number
+        while True:
+            try:
+                return wait_until(lambda: arrived(goal), limit, "")
+            except TimedOut:
+                where = f"{node.name} runs, but is at {measure.unit} #{number} of #{goal}"
+                if seconds is not None:
+                    hint = "evmesh status shows its head; without --timeout, restart waits as long as it catches up"
+                    raise TimedOut(f"{where} after {patient(limit):g} s", hint) from None
+                before, behind = behind, (highest_head(others, measure) or goal) - number
+                if behind >= before:
+                    hint = f"evmesh status shows the faults and its peers, evmesh logs {node.name} what it does"
+                    raise TimedOut(f"{where} and has not come closer for {patient(limit):g} s", hint) from None
+
+    wait_for(head, STALL_SECONDS if seconds is None else seconds)
+    with suppress(TimedOut):  # the node has reached the number that the caller asked for
+        while True:
+            newest = highest_head(others, measure) or head
+            if not 0 < newest - head < head - first:
+                break
+            wait_for(newest, STALL_SECONDS if seconds is None else began + seconds - time.monotonic())
+            first, head = head, newest
+    return head

@@ -13,7 +13,7 @@ from evmesh.node.config import SETUP_FILE
 
 
 def announce(run: RunDirectory) -> None:
-    """Make the next start of each node begin with a setup."""
+    """Make each node open only a temporary port at its next start."""
     for name in run.node_names():
         (run.node_dir(name) / SETUP_FILE).touch()
 

@@ -23,7 +23,7 @@ one.
     n0/process.json         its pid, start time and ports
     n0/node.out node.log    its standard output and its log
     n0/.log-start           the size of the log at the node's last start
-    n0/setup                exists if its next start begins with a setup (node/rpc/setup_port.py)
+    n0/setup                exists if it must open only a temporary port at its start (node/rpc/setup_port.py)
     n0/db/                  its database, and its waiting transactions (node/pool_journal.py)
     n0/clock                the error of its clock
     n0-twin/                a second node with the same validator key, if a user has started one

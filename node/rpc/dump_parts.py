@@ -106,8 +106,8 @@ def _text(chain: Chain, head: Header) -> Iterator[bytes]:
 def _hashes_up_to(chain: Chain, head: Header) -> list[Hash32]:
     """The hashes of ``head`` and its ancestors, the oldest first.
 
-    Users can revert blocks while the dump waits for its worker, or while it reads. It then follows the parent hashes
-    back to the canonical chain.
+    Users can revert blocks while the dump waits for its worker, or while it reads. Then ``head`` is no longer
+    canonical, and the parent hashes lead back to a block that is.
     """
     reverted: list[Hash32] = []
     header: Header | None = head
