@@ -265,9 +265,9 @@ class Chain:
 
     @property
     def first_number(self) -> int:
-        """The height of the chain's first block."""
+        """The height of the chain's first block. After anvil_loadState it can differ from the genesis block's."""
         pin = self.pin
-        return self.genesis.number if pin is None else pin[1] + 1
+        return self._head.first_number if pin is None else pin[1] + 1
 
     @property
     def pin(self) -> tuple[PinnedFacts, int] | None:

@@ -64,6 +64,8 @@ class Head:
         self._feed = feed
         self._runtime = runtime
         self.head, self.safe, self.finalized = marks
+        self.first_number = store.first_header().number
+        """The height of the lowest canonical block. Users of a development chain can replace all blocks."""
         self._unfinalized: dict[Hash32, int] = {block_hash: number for number, block_hash in store.unfinalized()}
         """Height of each stored block that is not final, including other branches of the last SIDE_KEPT heights."""
 
@@ -168,6 +170,8 @@ class Head:
             self._store.ground_written(head, step.ground)
         finality_advanced = finalized.number > self.finalized.number
         self.head, self.safe, self.finalized = head, safe, finalized
+        if removed and removed[-1].number == self.first_number:
+            self.first_number = added[0].number
         self._store.transactions.backlog = backlog
         self._store.note_canonical(added, removed)
         for block in added:

@@ -220,6 +220,14 @@ class ChainStore:
                 return
             yield number, Hash32(block_hash)
 
+    def first_header(self) -> Header:
+        """The lowest canonical header. Raises CorruptDatabase."""
+        lowest = next(self.canonical_hashes(0, 2**64), None)
+        header = None if lowest is None else self.header(lowest[1])
+        if header is None:
+            raise CorruptDatabase("the first block is not stored")
+        return header
+
     def mark(self, name: str) -> Hash32 | None:
         """The block hash that is stored as "genesis", "head", "safe" or "finalized"."""
         raw = self.database.get(schema.mark(name))

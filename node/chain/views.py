@@ -10,7 +10,7 @@ from evmesh.node.chain.ground import Ground
 from evmesh.node.chain.pinned_facts import PinnedFacts
 from evmesh.node.chain.store import ChainStore, CorruptDatabase
 from evmesh.node.primitives.bounded_cache import BoundedCache
-from evmesh.node.primitives.scalars import Hash32
+from evmesh.node.primitives.scalars import ZERO_HASH, Hash32
 from evmesh.node.state.pinned import ChangedNodes, PinnedView, pin_of
 from evmesh.node.state.view import StateView, TrieView
 from evmesh.node.trie.node_cache import NodeCache
@@ -127,11 +127,7 @@ class Views:
             while number not in known:
                 if self._store.canonical_hash(reached.number) == reached.hash:
                     found = self._store.canonical_hash(number)
-                    if found is None and (pin := self.pin(parent)) is not None:
-                        found = pin[0].block_hash(number)
-                    if found is None:
-                        raise CorruptDatabase(f"no canonical block {number} below block {parent.number}")
-                    known[number] = found
+                    known[number] = found or self._hash_before_first(parent, number)
                     break
                 ancestor = self.header(reached.parent_hash)
                 if ancestor is None:
@@ -141,3 +137,12 @@ class Views:
             return known[number]
 
         return block_hash
+
+    def _hash_before_first(self, parent: Header, number: int) -> Hash32:
+        """The hash of a block below this chain's first one: the other chain's, or else 0 if no header has it."""
+        if (pin := self.pin(parent)) is not None:
+            return pin[0].block_hash(number)
+        first = self._store.first_header()
+        if number >= first.number:
+            raise CorruptDatabase(f"no canonical block {number} below block {parent.number}")
+        return first.parent_hash if number == first.number - 1 else ZERO_HASH

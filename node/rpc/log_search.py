@@ -57,6 +57,9 @@ class LogSearch:
             last = min(last, chain.head.number)
             if first > last:
                 return EncodedList()
+        if first <= last < chain.first_number:
+            return EncodedList()
+        first = max(first, chain.first_number)
         self._check_range(first, last)
         if last - first < INLINE_POLL_BLOCKS_MAX:
             return self._in_few(filter(None, map(chain.header_by_number, range(first, last + 1))), wanted)
@@ -68,7 +71,7 @@ class LogSearch:
         if last > self._chain.head.number:
             raise invalid_params("block range extends beyond current head block")
         lowest = self._chain.blocks_from
-        if lowest and first < lowest and last > 0:
+        if lowest and first < lowest and last > self._chain.first_number:
             # an empty result would be wrong
             raise refused(f"blocks below {lowest} are not available: this node joined by fast sync")
         if last - first >= self._limits.log_blocks_max:

@@ -168,7 +168,7 @@ async def search_before(api: Api, account: Address, number: Amount, size: Amount
     """Transactions that involve an account, backwards from the block before ``number``; 0: from the head."""
     head = api.backend.chain.head.number
     start = min(number - 1, head) if number else head
-    result = await _search(api, account, range(start, 0, -1), size, newest_first=True)
+    result = await _search(api, account, range(start, api.backend.chain.first_number, -1), size, newest_first=True)
     complete = result.pop("complete")
     return result | {"firstPage": start >= head, "lastPage": complete}
 
@@ -176,8 +176,9 @@ async def search_before(api: Api, account: Address, number: Amount, size: Amount
 @method("ots_searchTransactionsAfter")
 async def search_after(api: Api, account: Address, number: Amount, size: Amount) -> Json:
     """Transactions that involve an account, forwards from the block after ``number``, newest first."""
-    head = api.backend.chain.head.number
-    result = await _search(api, account, range(number + 1, head + 1), size, newest_first=False)
+    chain = api.backend.chain
+    numbers = range(max(number, chain.first_number) + 1, chain.head.number + 1)
+    result = await _search(api, account, numbers, size, newest_first=False)
     complete = result.pop("complete")
     return result | {"firstPage": complete, "lastPage": not number}
 

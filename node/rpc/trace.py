@@ -218,14 +218,15 @@ TraceKinds: TypeAlias = Annotated[list[str], trace_kinds]
 @method("trace_filter")
 async def trace_filter(api: Api, wanted: Annotated[TraceFilter, trace_filter_object]) -> list[Json]:
     """The calls in a range of blocks that match ``fromAddress`` or ``toAddress`` (both are lists)."""
-    first = api.blocks.number(wanted.first)
-    last = min(api.blocks.number(wanted.last), api.backend.chain.head.number)
+    chain = api.backend.chain
+    first = max(api.blocks.number(wanted.first), chain.first_number)
+    last = min(api.blocks.number(wanted.last), chain.head.number)
     if last - first >= BLOCKS_MAX:
         raise refused(f"{last - first + 1} blocks are too many for one search, at most {BLOCKS_MAX}")
     found: list[Json] = []
     to_skip, budget = wanted.after, Budget()
     for number in range(max(first, 1), last + 1):
-        header = api.backend.chain.header_by_number(number)
+        header = chain.header_by_number(number)
         if header is None or not header.gas_used:
             continue
         fitting = [call for call in await trace_block(api, number) or () if _fits(wanted, call)]
