@@ -247,6 +247,7 @@ class Node:
             DEMAND_PACE_MS if self.ledger else self.config.consensus.block_time_ms or genesis.consensus.block_time_ms,
             proposer,
             on_demand=self.ledger is not None,
+            first_height=genesis.number + 1,
         )
         if self.ledger is not None:
             self._orders = OrderExchange(self.ledger, self.switch)

@@ -51,12 +51,15 @@ def bft_driver(
     block_time_ms: int,
     proposer: ProposerSettings | None = None,
     on_demand: bool = False,
+    first_height: int = 1,
 ) -> ConsensusDriver:
     """The driver of a validator, or without a key of a follower. The default fee recipient is the key's address.
 
-    ``on_demand``: nothing is decided while nothing waits.
+    ``on_demand``: nothing is decided while nothing waits. ``first_height``: the height after the genesis block.
     """
-    settings = BftSettings(block_time_ms, on_demand, Timeouts.paced(block_time_ms, on_demand))
+    settings = BftSettings(
+        block_time_ms, on_demand, Timeouts.paced(block_time_ms, on_demand), first_height=first_height
+    )
     jitter_seed = int.from_bytes(runtime.entropy(8), "big")
     proposer = proposer or ProposerSettings()
     key = Secp256k1Key(private_key) if private_key is not None else None

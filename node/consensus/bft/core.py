@@ -197,7 +197,7 @@ class BftEngine:
             self._emit(Note("watching only", {"why": event.watch_only}, "error"))
             self._me = None
         if event.new_log and self._me is not None:
-            self._survey = HeightSurvey(self._me, self._next_random() ^ event.at.wall_ms)
+            self._survey = HeightSurvey(self._me, self._next_random() ^ event.at.wall_ms, self.settings.first_height)
         machine = self._enter(event.head)
         for stored in event.evidence:
             self._restore_evidence(stored)

@@ -7,8 +7,8 @@ above: validators that said so, and those that have not answered. If faulty vali
 less than a third of the weight together, then m >= H, and faulty ones alone cannot raise m. The validator does not vote
 up to height m + 1.
 
-In a network that has decided no block, it votes at height 1, unless more than a third may have received a vote of its
-key there.
+In a network that has decided no block, it votes at the first height, unless more than a third may have received a vote
+of its key there.
 
 An answer repeats the number of its inquiry, so that nobody can send an old answer again.
 """
@@ -102,8 +102,9 @@ def _count(items: list[rlp.Item], wanted: int) -> None:
 class HeightSurvey:
     """Collects the answers to an inquiry. ``number``: the number that these must repeat."""
 
-    def __init__(self, me: Address, number: int) -> None:
+    def __init__(self, me: Address, number: int, first_height: int = 1) -> None:
         self.inquiry = Inquiry(me, number)
+        self._first_height = first_height
         self._answers: dict[Address, int] = {}
         """The first answer of each validator. Later ones have greater heights and would only delay voting."""
         self._reported: int | None = None
@@ -116,8 +117,8 @@ class HeightSurvey:
 
     def hear(self, answer: Standing) -> None:
         """Add an answer whose signature is valid."""
-        # a validator that received a vote of this key at height 1 counts as if it were at height 2
-        self._answers.setdefault(answer.validator, max(answer.height, 2 if answer.heard else 1))
+        # a validator that received a vote of this key at the first height counts as if it were at the second
+        self._answers.setdefault(answer.validator, max(answer.height, self._first_height + answer.heard))
 
     def lacks_answers(self, validators: ValidatorSet) -> bool:
         """Whether another validator has not answered."""
@@ -140,7 +141,7 @@ class HeightSurvey:
         for height, weight in sorted(heights, reverse=True):
             above += weight
             if 3 * above > third:
-                return height + 1 if height > 1 else 0
+                return height + 1 if height > self._first_height else 0
         return 0  # the others have no more than a third of the weight: no answer of theirs can change this
 
     def is_news(self, through: int) -> bool:
