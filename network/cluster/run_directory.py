@@ -477,6 +477,8 @@ def find(name: str | None, must_run: bool = True) -> RunDirectory:
         raise BadInput(f"several networks are running: {names}", "say which one with --network NAME")
     if last is not None and not must_run:
         return last
+    if not must_run and (known := ", ".join(run.name for run in all_runs())):
+        raise Failure("the latest network has been removed", f"name one of the others: {known}")
     hint = (
         f"start one with: evmesh up{f', or continue the last with: evmesh up --resume ({last.name})' if last else ''}"
     )

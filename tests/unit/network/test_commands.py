@@ -7,6 +7,7 @@ import pytest
 
 from evmesh.network.__main__ import run
 from evmesh.network.cli import group, quantities
+from evmesh.network.cluster import run_directory
 from evmesh.network.failures import BadInput
 
 
@@ -114,6 +115,13 @@ def test_failures_as_json(capsys):
     assert json.loads(out)["error"]["exit_code"] == 1
     assert "hint" in json.loads(out)["error"]
     assert err
+
+
+def test_the_other_networks_are_named_after_the_latest_was_removed(capsys, make_run):
+    make_run("some-run")
+    (run_directory.state_home() / "latest").unlink(missing_ok=True)
+    code, _, err = outcome(capsys, "bisect", "n0", "n1")
+    assert (code, "some-run" in err, "no network yet" in err) == (1, True, False), err
 
 
 def test_listing_stopped_networks(capsys, make_run):
