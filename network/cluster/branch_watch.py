@@ -9,7 +9,7 @@ from bisect import bisect_left
 from collections.abc import Sequence
 from typing import Any, Final
 
-from evmesh.network.client import NodeClient, ask_all
+from evmesh.network.client import NodeClient, RpcError, ask_all
 from evmesh.network.failures import Failure
 from evmesh.node.primitives.frozen import frozen
 
@@ -116,18 +116,22 @@ def fork_of(clients: Sequence[NodeClient]) -> int | None:
 def _last_common(first: NodeClient, second: NodeClient, shared: int) -> int | None:
     """The last common height of two nodes, by binary search. None if their chains do not differ."""
 
-    def same(number: int) -> bool:
-        return _hash_at(first, number) == _hash_at(second, number)
+    def differ(number: int) -> bool:
+        one, other = _hash_at(first, number), _hash_at(second, number)
+        return None not in (one, other) and one != other
 
-    if same(shared):
-        return None
-    return bisect_left(range(1, shared), True, key=lambda number: not same(number))
+    return bisect_left(range(1, shared), True, key=differ) if differ(shared) else None
 
 
 def _hash_at(client: NodeClient, number: int) -> str | None:
-    """None if the node does not have such old blocks because of fast sync. These are final."""
-    block = client.call("eth_getBlockByNumber", hex(number), False)
-    return str(block["hash"]) if isinstance(block, dict) else None
+    """None for a block before the node's first one, or one that fast sync has left out. These are final.
+
+    eth_getBlockByNumber would fetch older blocks from the chain whose state the network starts from.
+    """
+    try:
+        return hashes(client, number, number).get(number)
+    except RpcError:  # a reorganisation has just shortened the chain
+        return None
 
 
 def _results(client: NodeClient, blocks: Sequence[str]) -> dict[str, tuple[Result, ...]]:

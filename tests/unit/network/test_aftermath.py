@@ -42,11 +42,9 @@ class Told:
         if method == "evmesh_stateRoots":
             first, last = (int(one, 16) for one in parameters)
             assert last - first < MARKS_MAX
-            return [self._block(number) for number in range(first, last + 1)]
+            return [self._block(number) for number in range(first, last + 1) if self.hashes[number]]
         if method == "eth_getTransactionCount":
             return hex(self.used)
-        if method == "eth_getBlockByNumber":
-            return self._block(int(parameters[0], 16))
         if method == "eth_getBlockTransactionCountByHash":
             assert parameters[0] in self.hashes, "a node forgets what it has left"
             return hex(parameters[0] in self.done)
@@ -83,6 +81,12 @@ def test_the_fork_is_found_however_deep_it_is():
     assert len(branches.left("n0")) == 3000
     assert min(branches.left("n0")) == 30
     assert branches.left("n1") == {}
+
+
+def test_blocks_that_a_node_lacks_after_fast_sync_are_no_difference():
+    full, fast = Told("n0", chain(("g", 900), ("a", 9))), Told("n1", chain(("g", 900), ("b", 5)))
+    fast.hashes[1:600] = [None] * 599
+    assert fork_of([full, fast]) == 899
 
 
 def test_a_node_that_is_merely_behind_is_no_split():
