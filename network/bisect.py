@@ -18,7 +18,7 @@ from itertools import zip_longest
 from typing import Any, Final
 
 from evmesh.network.bisect_client import CHANGES, NO_OPERATIONS, compare_with_client, is_evmesh
-from evmesh.network.bisect_decisions import OTHER_NETWORK, find_in_decisions, first_different, status_with_decisions
+from evmesh.network.bisect_decisions import find_in_decisions, first_different, missing
 from evmesh.network.bisect_steps import find_step
 from evmesh.network.failures import Failure
 from evmesh.network.findings import Ask, Change, Finding, Json, Kind, differences, skip_if_refused, state_changes
@@ -36,23 +36,39 @@ _HEADER: Final = (*_INPUTS, *(field.json for field in HEADER_FIELDS.values() if 
 def find_difference(first: Ask, second: Ask) -> Finding:
     """Compare two nodes of a network. Raises Failure if that is not possible."""
     asks = (first, second)
-    statuses = [status for status in map(status_with_decisions, asks) if status is not None]
-    found = find_in_decisions(asks, statuses, compare_block) if len(statuses) == len(asks) else _in_chains(asks)
+    statuses = [_status(ask) for ask in asks]
+    if statuses[0]["genesisHash"] != statuses[1]["genesisHash"]:
+        raise Failure("the two nodes belong to different networks: their genesis blocks differ")
+    if all(status.get("decided") for status in statuses):
+        found = find_in_decisions(asks, statuses, compare_block)
+    else:
+        found = _in_chains(asks, max(int(status.get("firstBlock", "0x0"), 16) for status in statuses))
     if found.kind is Kind.NONE and found.refused_by is None and all(map(is_evmesh, asks)):
         return _in_proposals(asks, found)
     return found
 
 
-def _in_chains(asks: Sequence[Ask]) -> Finding:
-    first, second = asks
-    if _hash(first, "earliest") != _hash(second, "earliest"):
-        raise Failure(OTHER_NETWORK)
+def _status(ask: Ask) -> Json:
+    """The result of evmesh_status. For another client, only the fields about its first block."""
+    try:
+        status: Json = ask("evmesh_status")
+    except Failure:
+        # Not for evmesh: on another chain's state this would be that chain's first block, which must be fetched.
+        block = ask("eth_getBlockByNumber", "earliest", False)
+        if block is None:
+            raise missing(0) from None
+        return {"genesisHash": block["hash"], "firstBlock": block["number"]}
+    return status
+
+
+def _in_chains(asks: Sequence[Ask], first_number: int) -> Finding:
     heads = [int(ask("eth_blockNumber"), 16) for ask in asks]
     common = min(heads)
-    if _hash(first, common) != _hash(second, common):
-        return _different_blocks(asks, first_different(asks, common, _hash))
+    parted = first_different(asks, first_number, common, _hash)
+    if parted is not None:
+        return _different_blocks(asks, parted)
     if heads[0] == heads[1]:
-        return Finding(Kind.NONE, common, (_hash(first, common),) * 2)
+        return Finding(Kind.NONE, common, (_hash(asks[0], common),) * 2)
     ahead = heads.index(max(heads))
     return _block_that_one_lacks(asks, ahead, common + 1)
 
@@ -81,14 +97,9 @@ def _in_proposals(asks: Sequence[Ask], same: Finding) -> Finding:
     return replace(same, unseen=tuple(unseen))
 
 
-def _hash(ask: Ask, number: int | str) -> str:
-    block = ask("eth_getBlockByNumber", hex(number) if isinstance(number, int) else number, False)
-    if block is None:
-        raise Failure(
-            f"block {number} is missing: the chain was reorganised, or the node has started with fast sync after it",
-            "try again, or use another node",
-        )
-    return str(block["hash"])
+def _hash(ask: Ask, number: int) -> str | None:
+    block = ask("eth_getBlockByNumber", hex(number), False)
+    return None if block is None else str(block["hash"])
 
 
 def _different_blocks(asks: Sequence[Ask], number: int) -> Finding:

@@ -21,30 +21,19 @@ from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.types.blocks import Block, decode_block
 from evmesh.node.types.decisions import Mine, TakeSnapshot, read_content
 
-OTHER_NETWORK: Final = "the two nodes belong to different networks: their genesis blocks differ"
 Compare = Callable[[Sequence[Ask], str, str], Finding | None]
 """``compare(asks, block, operations)``: how the two execute a block; None if the results are equal."""
 _ON_A_STATE: Final = ("evmesh_replayBlock", "evmesh_traceInBlock", "evmesh_computeAccessList")
 """Methods whose last parameter is the root of the state to begin with."""
 
 
-def status_with_decisions(ask: Ask) -> Json | None:
-    """The node's status if it agrees on decisions, or None on other networks."""
-    try:
-        status: Json = ask("evmesh_status")
-    except Failure:  # another client
-        return None
-    return status if status.get("decided") else None
-
-
 def find_in_decisions(asks: Sequence[Ask], statuses: Sequence[Json], compare: Compare) -> Finding:
     """Compare two nodes of a development network. Raises Failure."""
-    if statuses[0]["genesisHash"] != statuses[1]["genesisHash"]:
-        raise Failure(OTHER_NETWORK)
     heads = [int(status["decided"]["number"], 16) for status in statuses]
     common = min(heads)
-    if _hash(asks[0], common) != _hash(asks[1], common):
-        return _different(asks, first_different(asks, common, _hash), compare)
+    parted = first_different(asks, 0, common, _hash)
+    if parted is not None:
+        return _different(asks, parted, compare)
     if heads[0] == heads[1]:
         block = asks[0]("eth_getBlockByNumber", "latest", False)
         return Finding(Kind.NONE, int(block["number"], 16), (block["hash"],) * 2, decision=common)
@@ -52,9 +41,9 @@ def find_in_decisions(asks: Sequence[Ask], statuses: Sequence[Json], compare: Co
     return _that_one_lacks(asks, ahead, common + 1, compare)
 
 
-def has_only_blocks(ask: Ask, last: int) -> bool:
+def has_only_blocks(ask: Ask, last: int, genesis_number: int = 0) -> bool:
     """Whether no user has changed anything between the blocks, up to this decision."""
-    for number in range(1, last + 1):
+    for number in range(genesis_number + 1, last + 1):
         transactions = decode_block(bytes.fromhex(ask("evmesh_decision", hex(number))["raw"][2:])).transactions
         orders = read_content(transactions).orders if transactions else ()
         if not all(isinstance(ordered.order, Mine | TakeSnapshot) for ordered in orders):
@@ -62,20 +51,34 @@ def has_only_blocks(ask: Ask, last: int) -> bool:
     return True
 
 
-def _hash(ask: Ask, number: int) -> str:
+def _hash(ask: Ask, number: int) -> str | None:
     found = ask("evmesh_decisions", hex(number), hex(number))
-    if not found:
-        raise Failure(f"decision {number} is missing", "try again, or use another node")
-    return str(found[0]["hash"])
+    return str(found[0]["hash"]) if found else None
 
 
-def first_different(asks: Sequence[Ask], different: int, hash_at: Callable[[Ask, int], str]) -> int:
-    """The lowest height with different hashes. After it all hashes differ."""
+def first_different(asks: Sequence[Ask], same: int, last: int, hash_at: Callable[[Ask, int], str | None]) -> int | None:
+    """The lowest height above ``same`` with different hashes, or None if those at ``last`` are equal. Raises Failure.
+
+    ``hash_at`` returns None for a height below those that a node has.
+    """
 
     def differ(height: int) -> bool:
-        return hash_at(asks[0], height) != hash_at(asks[1], height)
+        one, other = (hash_at(ask, height) for ask in asks)
+        if None not in (one, other):
+            return one != other
+        if height == last:
+            raise missing(height)
+        return False
 
-    return 1 + bisect_left(range(1, different), True, key=differ)
+    return same + 1 + bisect_left(range(same + 1, last), True, key=differ) if differ(last) else None
+
+
+def missing(height: int) -> Failure:
+    """The error for a height that a node should have."""
+    return Failure(
+        f"#{height} is missing: the chain was reorganised, or the node has started with fast sync after it",
+        "try again, or use another node",
+    )
 
 
 def _different(asks: Sequence[Ask], number: int, compare: Compare) -> Finding:

@@ -99,13 +99,13 @@ def scan(path: Path, genesis: Block) -> int:
     for block in read_blocks(path):
         if last is not None and block.header.parent_hash != last.hash:
             raise BadInput(f"{path}: block {block.number} 0x{block.hash.hex()} does not follow the block before it")
-        if block.number == 0 and block.hash != genesis.hash:
+        if block.number == genesis.number and block.hash != genesis.hash:
             raise BadInput(
                 f"{path}: its genesis block is 0x{block.hash.hex()}, the genesis file gives 0x{genesis.hash.hex()}"
             )
-        if block.number == 1 and block.header.parent_hash != genesis.hash:
+        if block.number == genesis.number + 1 and block.header.parent_hash != genesis.hash:
             raise BadInput(
-                f"{path}: the parent of block 1 is 0x{block.header.parent_hash.hex()}, "
+                f"{path}: the parent of block {block.number} is 0x{block.header.parent_hash.hex()}, "
                 f"the genesis file gives 0x{genesis.hash.hex()}"
             )
         last = block

@@ -9,8 +9,8 @@ from typing import Any, Final
 import orjson
 
 from evmesh.network import interrupts
+from evmesh.network.chain_folder import remote_folder_of
 from evmesh.network.client import RpcError
-from evmesh.network.cluster.run_directory import REMOTE_FOLDER
 from evmesh.network.failures import Busy, Failure, system_error_in_words
 from evmesh.network.faults.evm_bugs import EVM_BUGS, with_bug
 from evmesh.network.recorded_state import RecordedState
@@ -45,7 +45,7 @@ class LocalNode:
         runtime = system_runtime()
         log = Log(runtime.clock, name, "error")
         try:
-            remote = folder.parent / REMOTE_FOLDER
+            remote = remote_folder_of(folder)
             pinned = None
             if genesis.pin is not None and state is not None:
                 pinned = PinnedFacts(state, state)
@@ -66,6 +66,8 @@ class LocalNode:
         self.chain = directory.chain
         self._runner = asyncio.Runner()
         ledger = Ledger(directory.chain, runtime) if genesis.consensus.on_demand else None
+        if ledger is not None and ledger.position.head != self.chain.head.hash:
+            ledger = None  # the blocks are imported, and a chain file has no decisions
         self._server = ChainServer(directory, VERSION, ServerConfig(), ledger=ledger)
 
     def call(self, method: str, *parameters: Any) -> Any:

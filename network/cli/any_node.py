@@ -7,6 +7,7 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 from typing import Any
 
+from evmesh.network.chain_folder import genesis_file_of, holds_chain
 from evmesh.network.client import NodeClient, RpcError
 from evmesh.network.cluster import run_directory
 from evmesh.network.cluster.observer import refuse_paused, states_of
@@ -35,16 +36,15 @@ class AnyNode:
 def any_node(
     text: str, network_name: str | None, stack: ExitStack, executing: bool = False, client_rpc: str | None = None
 ) -> AnyNode:
-    """Find a node by name, http:// address, or folder if it is stopped. Raises Failure.
+    """Find a node by name, http:// address, or the folder of a stopped node or imported chain. Raises Failure.
 
     ``executing``: if another client executes the blocks of the node, return that client. ``client_rpc``: the address of
     its methods that are not on the port of the Engine API.
     """
     if text.startswith("http://"):
         return AnyNode(text, LongRequestClient(text).call)
-    folder = Path(text)
-    if (folder / "node.toml").is_file():
-        return _stopped(folder, folder.name, stack)
+    if is_folder(text):
+        return data_directory(Path(text), stack)
     run = run_directory.find(network_name, must_run=False)
     network = run.network()
     for node in network.nodes:
@@ -60,8 +60,13 @@ def any_node(
     raise BadInput(
         f"{text!r} is not a node of {network.name}",
         f"the nodes are {', '.join(node.name for node in network.nodes)}; an address begins with http://, and a "
-        "stopped node's folder has a node.toml",
+        "folder is that of a stopped node or an imported chain",
     )
+
+
+def is_folder(text: str) -> bool:
+    """Whether a user means a folder and not the name of a node. Names have no slash."""
+    return ("/" in text and "://" not in text) or Path(text, "node.toml").is_file() or holds_chain(Path(text))
 
 
 class _EngineClient(NodeClient):
@@ -109,7 +114,7 @@ def first_node(run: RunDirectory, stack: ExitStack) -> AnyNode:
     """The first node that answers, or in a stopped network the first one with blocks. Raises Failure."""
     states = states_of(run)
     names = [name for name, state in states.items() if state == "running"] or [
-        name for name, state in states.items() if state == "stopped" and (run.database_dir(name) / "data.mdb").is_file()
+        name for name, state in states.items() if state == "stopped" and holds_chain(run.node_dir(name))
     ]
     if not names:
         raise Failure(f"no node of {run.name} can be asked", "evmesh status shows the state of all nodes")
@@ -117,22 +122,22 @@ def first_node(run: RunDirectory, stack: ExitStack) -> AnyNode:
 
 
 def data_directory(folder: Path, stack: ExitStack) -> AnyNode:
-    """The database that ``evmesh import`` has written. Raises Failure."""
-    if not (folder / "db").is_dir():
-        raise BadInput(f"{folder}: no chain here", f"make one with: evmesh import --genesis FILE --datadir {folder}")
-    return _opened(folder, folder / "genesis.json", folder.name, stack)
+    """The database of a stopped node, or one that ``evmesh import`` has written. Raises Failure."""
+    name = folder.absolute().name
+    return _stopped(folder, name, stack) if (folder / "node.toml").is_file() else _opened(folder, name, stack)
 
 
 def _stopped(folder: Path, name: str, stack: ExitStack) -> AnyNode:
-    if not (folder / "db" / "data.mdb").is_file():
+    if not holds_chain(folder):
         raise Failure(f"{name} has no database in {folder}", "it may never have run")
-    return _opened(folder, folder.parent / "genesis.json", name, stack)
+    return _opened(folder, name, stack)
 
 
-def _opened(folder: Path, genesis_file: Path, name: str, stack: ExitStack) -> AnyNode:
+def _opened(folder: Path, name: str, stack: ExitStack) -> AnyNode:
     # imported here, because running nodes answer over HTTP, and only stopped ones need the whole EVM
     from evmesh.network.local_node import LocalNode
 
+    genesis_file = genesis_file_of(folder)
     try:
         genesis = parse_genesis(genesis_file.read_bytes())
     except (OSError, GenesisError) as error:

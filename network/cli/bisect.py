@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from contextlib import ExitStack
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any, Final
 
@@ -12,12 +12,12 @@ import click
 
 from evmesh.network.bisect import find_difference
 from evmesh.network.bisect_decisions import has_only_blocks
+from evmesh.network.chain_folder import genesis_file_of, remote_folder_of
 from evmesh.network.cli.any_node import AnyNode, any_node
 from evmesh.network.cli.completing import node_names
 from evmesh.network.cli.group import json_option, network_option
 from evmesh.network.cli.output import Output, shorten
 from evmesh.network.cli.progress import progress
-from evmesh.network.cluster.run_directory import REMOTE_FOLDER
 from evmesh.network.failures import BadInput, Disagreement
 from evmesh.network.faults.kinds import bug_of
 from evmesh.network.findings import Finding, Kind
@@ -54,12 +54,14 @@ def bisect(
     """Find the first block that two nodes execute differently, its transaction, and the instruction.
 
     FIRST and SECOND are nodes of an evmesh network (running or not), http:// addresses of evmesh nodes, or folders of
-    stopped nodes. If a node has stopped before a block, the command executes that block on it. If another client
-    executes for a node (up --client), the command compares that client.
+    stopped nodes or imported chains. If a node has stopped before a block, the command executes that block on it. If
+    another client executes for a node (up --client), the command compares that client.
     """
     out = Output(as_json)
     with ExitStack() as stack:
         nodes = [any_node(text, network_name, stack, executing=True, client_rpc=client_rpc) for text in (first, second)]
+        if nodes[0].name == nodes[1].name:  # folders of two networks
+            nodes = [replace(nodes[0], name=first), replace(nodes[1], name=second)]
         found = find_difference(nodes[0].ask, nodes[1].ask)
         names = (nodes[0].name, nodes[1].name)
         out.lines(result_lines(found, names))
@@ -84,17 +86,15 @@ def _write(path: Path, found: Finding, nodes: list[AnyNode], out: Output) -> Non
     sides = [Side(node.name, bug_of(node.folder) if node.folder else "") for node in nodes]
     source = nodes[1 - found.refused_by if found.refused_by is not None else 0]
     assert found.number is not None
-    if found.decision is not None and not has_only_blocks(source.ask, found.decision):
+    genesis = genesis_file_of(folder).read_bytes()
+    first = number_of(json.loads(genesis).get("number"), 0)
+    if found.decision is not None and not has_only_blocks(source.ask, found.decision, first):
         raise BadInput(
             "a repro file has only blocks, and users have changed this network's state between them",
             "leave --repro out",
         )
-    genesis = (folder.parent / "genesis.json").read_bytes()
-    first = number_of(json.loads(genesis).get("number"), 0)
     with progress("blocks", found.number - first - 1, quiet=out.as_json) as bar:
-        write_repro(
-            path, found, genesis, (sides[0], sides[1]), source.ask, bar.at, remote=folder.parent / REMOTE_FOLDER
-        )
+        write_repro(path, found, genesis, (sides[0], sides[1]), source.ask, bar.at, remote=remote_folder_of(folder))
     out.progress(f"written to {path}; show it again with: evmesh replay {path}")
 
 

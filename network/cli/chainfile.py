@@ -17,6 +17,7 @@ import click
 
 from evmesh.network import interrupts
 from evmesh.network.chain_file import Imported, export_blocks, import_blocks, read_blocks, scan
+from evmesh.network.chain_folder import genesis_file_of
 from evmesh.network.cli.group import json_option
 from evmesh.network.cli.output import Output
 from evmesh.network.cli.progress import Progress, progress
@@ -155,8 +156,8 @@ def _move_into_place(target: Path, datadir: Path) -> None:
 
 @click.command(
     epilog="""\b
-Writes canonical blocks FIRST to LAST (default: 1 to the head) as RLP items one after another; gzipped where FILE
-ends with .gz. The file appears when it is whole. --datadir can also be the folder of a network's stopped node.
+Writes canonical blocks FIRST to LAST (default: all after the genesis block) as RLP items one after another; gzipped
+where FILE ends with .gz. The file appears when it is whole. --datadir can also be a stopped node's folder.
 
 \b
 Examples:
@@ -167,21 +168,22 @@ Examples:
 @_datadir_option
 @click.option("--force", is_flag=True, help="Replace FILE if it exists.")
 @click.argument("file", type=click.Path(path_type=Path, dir_okay=False))
-@click.argument("first", type=click.IntRange(min=0), default=1)
+@click.argument("first", type=click.IntRange(min=0), required=False)
 @click.argument("last", type=click.IntRange(min=0), required=False)
 @json_option
-def export(datadir: Path, force: bool, file: Path, first: int, last: int | None, as_json: bool) -> int:
+def export(datadir: Path, force: bool, file: Path, first: int | None, last: int | None, as_json: bool) -> int:
     """Write the chain of a data directory to a file."""
     out = Output(as_json)
     if file.exists() and not force:
         raise BadInput(f"{file} exists", hint="choose another name, or give --force")
-    with _translated(), _opened(datadir, _genesis_of_network(datadir)) as chain:
-        head = chain.head.number
+    with _translated(), _opened(datadir, read_genesis(genesis_file_of(datadir))[1]) as chain:
+        lowest, head = chain.first_number, chain.head.number
+        first = lowest + 1 if first is None else first
         end = head if last is None else last
-        if head == 0 and first > 0:
+        if head == lowest < first:
             raise BadInput("nothing to export: the chain has only its genesis block", "make a block first")
-        if not first <= end <= head:
-            raise BadInput(f"blocks {first} to {end}: the chain here has 0 to {head}")
+        if not lowest <= first <= end <= head:
+            raise BadInput(f"blocks {first} to {end}: the chain here has {lowest} to {head}")
         with (
             progress("exporting blocks", end - first + 1, quiet=as_json) as bar,
             writing(file) as plain,
@@ -193,20 +195,12 @@ def export(datadir: Path, force: bool, file: Path, first: int, last: int | None,
     return 0
 
 
-def _genesis_of_network(datadir: Path) -> Genesis | None:
-    """The network's genesis, if this is the folder of one of its nodes."""
-    if not (datadir / DATABASE_FOLDER).is_dir() or (datadir / GENESIS_FILE).exists():
-        return None
-    shared = datadir.resolve().parent / GENESIS_FILE
-    return read_genesis(shared)[1] if shared.exists() else None
-
-
 @contextlib.contextmanager
-def _opened(folder: Path, genesis: Genesis | None = None) -> Iterator[Chain]:
-    """The chain of a data directory. Without ``genesis`` it must exist."""
+def _opened(folder: Path, genesis: Genesis) -> Iterator[Chain]:
+    """The chain of a data directory."""
     runtime = system_runtime()
     log = Log(runtime.clock, "chain", "warning", "text")
-    directory = DataDir(folder, genesis, runtime, log) if genesis else DataDir.existing(folder, runtime, log)
+    directory = DataDir(folder, genesis, runtime, log)
     try:
         yield directory.chain
     finally:

@@ -8,7 +8,7 @@ from typing import Final
 
 import click
 
-from evmesh.network.cli.any_node import AnyNode, any_node, data_directory, first_node
+from evmesh.network.cli.any_node import AnyNode, any_node, data_directory, first_node, is_folder
 from evmesh.network.cli.completing import node_names
 from evmesh.network.cli.group import json_option, network_option
 from evmesh.network.cli.output import Output
@@ -128,7 +128,7 @@ def _asked(
     """The node to ask, and the known contracts."""
     if datadir is not None:
         return data_directory(datadir, stack), Contracts.of_the_package()
-    if node_name is not None and (node_name.startswith("http://") or Path(node_name, "node.toml").is_file()):
+    if node_name is not None and (node_name.startswith("http://") or is_folder(node_name)):
         return any_node(node_name, network_name, stack), Contracts.of_the_package()
     run = run_directory.find(network_name, must_run=False)
     node = first_node(run, stack) if node_name is None else any_node(node_name, run.name, stack)

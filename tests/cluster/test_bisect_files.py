@@ -84,3 +84,14 @@ def test_a_repro_file_has_the_other_chains_state(shell):
     file.write_text(json.dumps(document))
     code, _, err = shell.run("replay", str(file))
     assert (code, "lacks state of the other chain" in err) == (2, True), err
+
+
+def test_a_stopped_network_is_compared_without_the_other_chain(shell):
+    origin = shell.up("--nodes", "1", "--consensus", "instant")
+    cluster = shell.up("--fork-url", origin.nodes[0]["url"], "--no-fork-cache", "--consensus", "bft")
+    cluster.json("send", "--from", "0", "--to", "1", "--value", "1eth")
+    for each in (cluster, origin):
+        each.close()
+        shell.run("down", each.name)
+    code, out, err = shell.run("bisect", "n0", "n1", "--network", cluster.name)
+    assert (code, "no difference" in out) == (0, True), err

@@ -40,8 +40,8 @@ class Nobody:
 
 
 class Node:
-    def __init__(self, bug: str = "") -> None:
-        document = genesis_json()
+    def __init__(self, bug: str = "", number: int = 0) -> None:
+        document = genesis_json(number=hex(number))
         document["config"]["evmesh"] = {"engine": "instant", "dev": True, "mining": "demand"}
         document["alloc"]["0x" + WRITER.hex()] = {"code": "0x600160005500", "balance": "0x0"}
         genesis = genesis_from_json(document)
@@ -107,6 +107,15 @@ async def test_orders_without_blocks() -> None:
     found = await compared(first, second)
     assert (found.kind, found.decision) == (Kind.INPUT, 1)
     assert "decision     1" in result_lines(found, ("first", "second"))[0]
+
+
+async def test_decisions_that_begin_above_0():
+    first, second = Node(number=1000), Node(number=1000)
+    await order([first, second], TakeSnapshot())
+    await order([first], Write((SetBalance(SOMEBODY, 7),)))
+    await order([second], Write((SetBalance(SOMEBODY, 8),)))
+    assert (await compared(first, second)).decision == 1002
+    assert await asyncio.to_thread(has_only_blocks, first.ask, 1001, 1000)
 
 
 async def test_a_known_decision_with_another_body_is_not_called_valid() -> None:
