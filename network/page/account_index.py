@@ -42,9 +42,9 @@ _SCHEMA: Final = """
 """
 _FORMAT: Final = 2
 """A file that holds less is built again."""
+_TABLES: Final = ("blocks", "touched", "moved")
 _START_AGAIN: Final = (
-    "".join(f"DROP TABLE IF EXISTS {table}; " for table in ("blocks", "touched", "moved"))
-    + f"PRAGMA user_version = {_FORMAT};"
+    "".join(f"DROP TABLE IF EXISTS {table}; " for table in _TABLES) + f"PRAGMA user_version = {_FORMAT};"
 )
 _PLACES: Final = """
     WITH own AS (SELECT place FROM touched WHERE address = :who AND place < :before ORDER BY place DESC LIMIT :most),
@@ -125,8 +125,8 @@ class AccountIndex:
     def _follow(self, database: sqlite3.Connection, client: NodeClient, seconds: float) -> bool:
         until = time.monotonic() + seconds
         head = client.block_number()
-        if self._first:  # anvil_reset may have changed it, and all blocks below are those of another chain
-            self._first = int(client.call("evmesh_status")["firstBlock"], 16)
+        if self._first:  # at once, because all blocks below may be those of another chain
+            self._follow_first(database, client)
         tip = _tip(database, self._first)[0]
         common = _common(database, client, min(head, tip))
         if common < tip:
@@ -134,12 +134,20 @@ class AccountIndex:
                 database.execute(f"DELETE FROM {table} WHERE place >= ?", (common + 1 << _PLACE_BITS,))
             database.execute("DELETE FROM blocks WHERE number > ?", (common,))
         while _tip(database, self._first)[0] < head:
-            if not self._read_on(database, client, head):
+            if not self._read_on(database, client, head) and not self._follow_first(database, client):
                 return False
             database.commit()
             if time.monotonic() > until:
                 break
         return True
+
+    def _follow_first(self, database: sqlite3.Connection, client: NodeClient) -> bool:
+        """Empty the index if anvil_reset or anvil_loadState has moved the first block. Returns whether it has."""
+        before, self._first = self._first, int(client.call("evmesh_status")["firstBlock"], 16)
+        if self._first != before:
+            for table in _TABLES:
+                database.execute(f"DELETE FROM {table}")
+        return self._first != before
 
     def _read_on(self, database: sqlite3.Connection, client: NodeClient, head: int) -> bool:
         """Add the next blocks. False if the node does not have them, or if its chain has changed meanwhile."""

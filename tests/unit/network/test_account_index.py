@@ -23,7 +23,7 @@ class Chain:
 
     def __init__(self, blocks, branch=0, fork=0, from_block=0):
         self.blocks, self.branch, self.fork, self.from_block = blocks, branch, fork, from_block
-        self.asked = 0
+        self.first = self.asked = 0
         self.tokens = {}
         self.ether = {}
 
@@ -48,7 +48,9 @@ class Chain:
             if block == number
         ]
 
-    def call(self, method, number, full=None):
+    def call(self, method, number=None, full=None):
+        if method == "evmesh_status":
+            return {"firstBlock": hex(self.first)}
         if method == "eth_getLogs":
             return self.logs(number)
         if method == "evmesh_balanceChanges":
@@ -138,6 +140,14 @@ def test_a_node_without_old_blocks_adds_new_ones_and_takes_none_away(index):
     assert index.follow(late, 60) is False
     assert index.follow(Chain(blocks[:35]), 60) is True
     assert len(blocks_of(index, late, ANN)) == 40
+
+
+def test_a_loaded_chain_with_another_first_block_replaces_what_was_read(index):
+    own = Chain([[transfer(ANN, BEN)]] * 5)
+    loaded = Chain([[transfer(ANN, CAT)]] * 33, branch=1, fork=0, from_block=30)
+    loaded.first = 30
+    for chain, count in ((own, 5), (loaded, 3), (own, 5)):
+        assert len(blocks_of(index, chain, ANN)) == count
 
 
 def test_what_was_read_outlives_the_process_and_damage_is_repaired(tmp_path):
