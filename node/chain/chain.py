@@ -381,9 +381,11 @@ class Chain:
         if not self._views.with_grounds or self.pinned is not None or header.hash == self.head.hash:
             return True
         root = self.ground(header).root
+        if root == EMPTY_TRIE_ROOT:  # anvil writes this root into its genesis block, although that has accounts
+            return not self.genesis.alloc
         if root != self._root_found and is_state_root(root, self._views.nodes_of(root)):
             self._root_found = root
-        return root == self._root_found or root == EMPTY_TRIE_ROOT
+        return root == self._root_found
 
     def view_of(self, root: Hash32) -> StateView:
         """The state with this root."""

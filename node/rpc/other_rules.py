@@ -5,10 +5,12 @@ For a long chain, clients call it several times: each call ends after some secon
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable
 from typing import Final
 
+from evmesh.node.chain.chain import Chain
 from evmesh.node.crypto.hashes import EMPTY_KECCAK
 from evmesh.node.evm.outcome import Outcome
 from evmesh.node.evm.spec import Spec
@@ -52,7 +54,7 @@ async def what_if(api: Api, fork: str, first: BlockNumber, last: BlockNumber = T
         raise invalid_params(f"invalid argument 0: {error}") from None
     lowest = max(1, chain.state_from + 1, chain.blocks_from + 1 if chain.blocks_from else 1)
     asked, end = api.blocks.number(first), min(api.blocks.number(last), chain.head.number)
-    begin = max(asked, lowest)
+    begin = _first_with_state(chain, max(asked, lowest), end)
     at = index if begin == asked else 0
     enough = Deadline(api.backend.runtime.clock, ANSWER_MS)
     transactions: list[Json] = []
@@ -75,6 +77,16 @@ async def what_if(api: Api, fork: str, first: BlockNumber, last: BlockNumber = T
         "transactions": transactions,
         "next": {"block": to_quantity(number), "index": to_quantity(at)} if number <= end else None,
     }
+
+
+def _first_with_state(chain: Chain, first: int, last: int) -> int:
+    """The first of these blocks that comes after those of anvil_loadState, or the one after ``last``."""
+
+    def can_run(number: int) -> bool:
+        parent = chain.header_by_number(number - 1)
+        return parent is not None and chain.has_state(parent)
+
+    return first if can_run(first) else first + bisect_left(range(first, last + 1), True, key=can_run)
 
 
 def compared_transactions(

@@ -2,6 +2,7 @@
 
 import gzip
 import json
+from pathlib import Path
 
 import pytest
 
@@ -66,3 +67,12 @@ async def test_a_search_from_block_0_begins_at_the_first_block(dev, rpc):
     for method in ("ots_searchTransactionsAfter", "ots_searchTransactionsBefore"):
         page = await dev.ask(method, TOKEN, 0, 5)
         assert ([tx["hash"] for tx in page["txs"]], page["firstPage"], page["lastPage"]) == ([sent], True, True)
+
+
+async def test_blocks_of_anvil_have_no_states_and_later_ones_are_compared(dev, rpc):
+    """anvil writes the root of an empty state into its genesis block, which has funded accounts."""
+    await dev.ask("anvil_loadState", "0x" + Path(__file__).with_name("anvil_dump.json").read_bytes().hex())
+    assert "not available" in (await dev.error("eth_getBalance", "0x" + rpc.SENDER.hex(), "earliest"))["message"]
+    sent = await pay(dev, rpc)
+    compared = await dev.ask("evmesh_whatIf", "amsterdam", "0x0")
+    assert (compared["from"], [tx["hash"] for tx in compared["transactions"]]) == ("0x5", [sent])
