@@ -12,6 +12,7 @@ from evmesh.network.accounts import Account, checksum_address
 from evmesh.network.failures import BadInput
 from evmesh.network.hardfork import parse_hardfork
 from evmesh.network.manifest import Manifest
+from evmesh.network.manifest_values import FIRST_NUMBER_MAX
 from evmesh.network.user_files import number_of, read_json
 from evmesh.node.consensus.validator_contract import VALIDATOR_CONTRACT, initial_storage
 from evmesh.node.consensus.validators import Validator, ValidatorSet
@@ -125,6 +126,11 @@ def adopt_genesis(
             f"{path} already has validators (config.evmesh), and this network does not have their keys",
             "remove config.evmesh from it, or continue that network with: evmesh up --resume",
         )
+    if number_of(document.get("number"), 0) > FIRST_NUMBER_MAX:
+        raise BadInput(f"{path}: number is {document['number']}, more than {FIRST_NUMBER_MAX}", "use a lower one")
+    if number_of(document.get("gasUsed"), 0) and number_of(document.get("gasLimit"), 0) == 1:
+        # the next base fee is divided by half of the gas limit
+        raise BadInput(f"{path}: it has gasUsed, but its gasLimit is 1", "raise gasLimit")
     for note in genesis.notes:
         report(f"note: {path}: {note}")
     if config.get("chainId", 0) == 0:

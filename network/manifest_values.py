@@ -23,6 +23,8 @@ LOG_FORMATS: Final = ("text", "json")
 EVMS: Final = ("auto", "native", "plain", OF_FORMAT_1)
 MIXED: Final = "mixed"
 NODES_MAX: Final = 64
+FIRST_NUMBER_MAX: Final = 2**53
+"""The highest number of a genesis block. Far above it, heights do not fit into consensus messages."""
 KEYS_MAX: Final = 64
 """The maximum number of validators for one node."""
 ACCOUNTS_MAX: Final = 1000
@@ -160,7 +162,7 @@ READERS: Final[Mapping[str, Callable[[object], Any]]] = {
     "mining": lambda value: value if value == MIXED else _flag(value),
     "order": _choice(POOL_ORDERS),
     "max_transactions": _number(0, 2**31),
-    "number": _number(0, 2**53),
+    "number": _number(0, FIRST_NUMBER_MAX),
     "gas_limit": _number(5_000, 2**63 - 1),
     "code_size_limit": _number(0, CODE_BYTES_MAX),
     "tx_gas_cap": _flag,

@@ -111,6 +111,8 @@ ACCOUNT = '{"balance": "0x1"}'
         (form({**MERGED, "bogotaTime": 5}), "bogotaTime"),
         (form({"chainId": -4}), "chainId"),
         (form({"chainId": 1.5}), "chainId"),
+        (form({}) | {"number": hex(2**62)}, "number is"),
+        (form({}) | {"gasLimit": "0x1", "gasUsed": "0x1"}, "gasUsed"),
         ({"engine": {}, "params": {}, "genesis": {}, "accounts": {}}, "Parity"),
         ({"alloc": {}}, 'no "config"'),
         ("{“config”: {}}", "not JSON"),
