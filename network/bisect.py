@@ -49,11 +49,13 @@ def find_difference(first: Ask, second: Ask) -> Finding:
 
 
 def _status(ask: Ask) -> Json:
-    """The result of evmesh_status. For another client, only the fields about its first block."""
+    """The result of evmesh_status. For another client, only the fields about its first block.
+
+    Nodes of evmesh are not asked for ``earliest``: on another chain's state they would fetch that chain's block 0.
+    """
     try:
         status: Json = ask("evmesh_status")
     except Failure:
-        # Not for evmesh: on another chain's state this would be that chain's first block, which must be fetched.
         block = ask("eth_getBlockByNumber", "earliest", False)
         if block is None:
             raise missing(0) from None
