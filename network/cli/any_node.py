@@ -59,8 +59,8 @@ def any_node(
             return client or AnyNode(node.name, answering.call, folder)
     raise BadInput(
         f"{text!r} is not a node of {network.name}",
-        f"the nodes are {', '.join(node.name for node in network.nodes)}; an address begins with http://, and a "
-        "folder is that of a stopped node or an imported chain",
+        f"the nodes are {', '.join(node.name for node in network.nodes)}; or give an http:// address, or the "
+        "folder of a stopped node or an imported chain",
     )
 
 

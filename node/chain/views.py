@@ -139,7 +139,11 @@ class Views:
         return block_hash
 
     def _hash_before_first(self, parent: Header, number: int) -> Hash32:
-        """The hash of a block below this chain's first one: the other chain's, or else 0 if no header has it."""
+        """The hash of a block below this chain's first one.
+
+        If the chain starts from another chain's state, that chain has it. Otherwise only the first block's parent hash
+        is known, and all lower blocks have the hash 0.
+        """
         if (pin := self.pin(parent)) is not None:
             return pin[0].block_hash(number)
         first = self._store.first_header()

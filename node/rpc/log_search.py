@@ -57,9 +57,10 @@ class LogSearch:
             last = min(last, chain.head.number)
             if first > last:
                 return EncodedList()
-        if first <= last < chain.first_number:
+        earliest = chain.first_number
+        if first <= last < earliest:
             return EncodedList()
-        first = max(first, chain.first_number)
+        first = max(first, earliest)
         self._check_range(first, last)
         if last - first < INLINE_POLL_BLOCKS_MAX:
             return self._in_few(filter(None, map(chain.header_by_number, range(first, last + 1))), wanted)

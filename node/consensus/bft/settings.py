@@ -69,7 +69,7 @@ class BftSettings:
     boot_wait_ms: int = 200
     """After a restart: time to receive the status of peers before voting."""
     first_height: int = 1
-    """The height after the genesis block. A validator with a new log need not wait there (standing.py)."""
+    """The height after the genesis block. If the others are there too, a validator with a new log may vote."""
 
     def block_bytes_max(self, round_number: int) -> int | None:
         """The size limit for a new block's transactions: a round may have failed because the links are too slow.
