@@ -30,6 +30,13 @@ GAS_LIMIT_OF_ZERO: Final = 4_712_388
 """The gas limit that geth uses if a genesis file says 0."""
 SEAL_BYTES: Final = 65
 SIGNERS_SHOWN: Final = 3
+HEADER_SETTINGS: Final = {
+    "gas_limit": "gasLimit",
+    "base_fee": "baseFeePerGas",
+    "number": "number",
+    "timestamp": "timestamp",
+}
+"""The settings of a network for block 0, and their keys in a genesis file."""
 
 _HEADER_KEYS: Final = (
     "nonce timestamp extraData gasLimit gasUsed difficulty mixHash coinbase number parentHash baseFeePerGas "
@@ -105,8 +112,11 @@ class ForeignGenesis:
             return b""
 
 
-def read_foreign(path: Path) -> ForeignGenesis:
-    """Read a user's genesis file. The node checks its values later. Raises BadInput."""
+def read_foreign(path: Path, needs_config: bool = True) -> ForeignGenesis:
+    """Read a user's genesis file. The node checks its values later. Raises BadInput.
+
+    Without ``needs_config`` it is enough if the file has accounts.
+    """
     document = read_json(path, GENESIS_BYTES_MAX, pairs=_no_account_twice)
     if isinstance(document, dict) and {"engine", "params"} <= document.keys():
         raise BadInput(
@@ -116,6 +126,8 @@ def read_foreign(path: Path) -> ForeignGenesis:
     if isinstance(document, dict) and "config" not in document and isinstance(document.get("genesis"), dict):
         document = document["genesis"]  # Besu's input for a new network has the genesis file in it
     root = _renamed(document, _HEADER_NAMES) if isinstance(document, dict) else {}
+    if not needs_config and "alloc" in root:
+        root.setdefault("config", {})
     if not isinstance(root.get("config"), dict):
         raise BadInput(f'{path} is not a geth genesis file: it has no "config" object')
     if not isinstance(root.get("alloc", {}), dict):

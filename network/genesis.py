@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import time
 from collections.abc import Callable, Mapping, Sequence
 from functools import lru_cache
 from pathlib import Path
@@ -113,12 +114,16 @@ def adopt_genesis(
     """A user's genesis file with the network's validators. Header and other accounts are unchanged.
 
     Adds accounts only if they are requested (``--accounts``, ``--balance`` or ``--fund``), so that otherwise the state
-    root stays the same. Calls ``report`` for all other changes. Raises BadInput.
+    root stays the same. Calls ``report`` for all other changes. ``evmesh anvil`` changes more (anvil_genesis.py).
+    Raises BadInput.
     """
-    # imported here, because it is slow to load, and only --genesis needs it
+    # imported here, because they are slow to load, and only --genesis needs them
+    from evmesh.network.anvil_genesis import as_in_anvil
     from evmesh.network.foreign_genesis import after_the_merge, read_foreign, without_signers
 
-    given = without_signers(read_foreign(path))
+    given = without_signers(read_foreign(path, needs_config=not manifest.like_anvil))
+    if manifest.like_anvil:
+        given = as_in_anvil(given, build_genesis(manifest, accounts, validators, int(time.time())), manifest)
     genesis = after_the_merge(given, manifest.consensus)
     document, config = genesis.document, genesis.config
     if "evmesh" in config:
@@ -145,7 +150,7 @@ def adopt_genesis(
     present = {key.lower().removeprefix("0x") for key in alloc}
     if config.get("cancunTime") != given.config.get("cancunTime") and BEACON_ROOTS[2:].lower() not in present:
         alloc[BEACON_ROOTS] = predeployed()[BEACON_ROOTS]
-    asked = {"accounts", "balance", "mnemonic"} & manifest.given
+    asked = not manifest.like_anvil and {"accounts", "balance", "mnemonic"} & manifest.given
     for address, wei in [*((account.address, manifest.balance) for account in accounts if asked), *manifest.fund]:
         if address.hex() in present:
             raise BadInput(f"{checksum_address(address)} is already in {path}", "fund it there, or leave it out here")

@@ -159,7 +159,9 @@ class Manifest:
     """A setting of format 1. It has no effect."""
     node: Mapping[str, NodeManifest] = field(default_factory=dict)
     given: frozenset[str] = frozenset()
-    """Settings from the user. A given port is never replaced, and a genesis file keeps its values for the others."""
+    """Settings from the user. A given port is never replaced."""
+    like_anvil: bool = False
+    """Whether ``evmesh anvil`` starts the network. It reads a genesis file differently (anvil_genesis.py)."""
 
     @property
     def is_forked(self) -> bool:
@@ -187,7 +189,7 @@ class Manifest:
 
     def with_values(self, values: Mapping[str, object], origin: str) -> Manifest:
         """A copy with these values after checks. Raises BadInput with the key and its origin."""
-        known = [f.name for f in fields(self) if f.name not in ("node", "given")]
+        known = [f.name for f in fields(self) if f.name not in ("node", "given", "like_anvil")]
         changed: dict[str, Any] = {}
         for key, value in values.items():
             if key not in known:
@@ -240,7 +242,7 @@ class Manifest:
         self._check_fork()
         self._check_clients()
         if "hardfork" in self.given:
-            if self.genesis is not None:
+            if self.genesis is not None and not self.like_anvil:
                 raise BadInput("the genesis file has the times of its forks", "set them there, such as amsterdamTime")
             # imported here, because it loads the fork rules, and most commands do not need them
             from evmesh.network.hardfork import parse_hardfork

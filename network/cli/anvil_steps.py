@@ -36,7 +36,7 @@ _OTHER_PORT: Final = "choose another with --port, or let the system choose with 
 
 def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
     """Start the network and stay until Ctrl-C. ``flags``: the options of the command. Raises Failure."""
-    manifest = Manifest().with_values(settings_of(flags, out.progress), "command line")
+    manifest = Manifest(like_anvil=True).with_values(settings_of(flags, out.progress), "command line")
     # before the state is read: the network that has the port may be about to save it
     manifest = _with_first_port(manifest, flags["port"]).checked()
     state: Path | None = flags["state"]
@@ -68,6 +68,8 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
                 client.call("anvil_setCode", FACTORY, "0x")
             if source is not None and loaded is not None:
                 _load(client, source, loaded, out)
+                if "gas_limit" in manifest.given:
+                    client.call("evm_setBlockGasLimit", manifest.gas_limit)
             if flags["base_fee"] is not None:
                 client.call("anvil_setNextBlockBaseFeePerGas", flags["base_fee"])
             if flags["timestamp"] is not None:

@@ -278,7 +278,7 @@ class Ledger:
                 coinbase=attributes.coinbase if coinbase is None else Address(_word(coinbase)[12:]),
                 parent_beacon_block_root=parent.hash,
                 extra_data=attributes.extra_data,
-                gas_limit_target=settings.gas_limit or self._chain.genesis.gas_limit,
+                gas_limit_target=settings.gas_limit or parent.gas_limit,
             )
             some = candidates[: self._transactions_max]
             patient = index == 0 and bool(order.transactions)  # the user expects these in the first block

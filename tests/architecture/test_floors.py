@@ -88,6 +88,7 @@ LAZY_IMPORTS: dict[tuple[str, str], str] = {
     ("network.lab.web3_door", "web3"): "not a dependency: only who asks for it needs it, and it takes long to load",
     ("network.python_reference", "pytest_evmesh"): "it needs pytest, which whoever installs evmesh may not have",
     ("network.failures", "difflib"): "only a name that is mistyped needs it",
+    ("network.genesis", "network.anvil_genesis"): "it loads network.foreign_genesis",
     ("network.genesis", "network.foreign_genesis"): "only a genesis file that somebody gives needs the fork rules",
     ("network.manifest", "network.hardfork"): "only a fork that somebody names needs the fork rules",
     ("network.provision", "network.fork_needs"): "only a genesis file of the user's needs the EVM that it loads",

@@ -1,0 +1,31 @@
+"""``evmesh anvil`` with a genesis file or a saved state: its options and defaults apply as in anvil."""
+
+import json
+
+from tests.cluster.anvil_command import DEPLOYER, OTHER, anvil
+
+TLOAD = {"data": "0x60005c"}
+"""Needs Cancun."""
+
+
+def test_a_file_with_only_accounts_adds_them_to_the_usual_chain(shell, tmp_path):
+    path = tmp_path / "genesis.json"
+    path.write_text(json.dumps({"alloc": {OTHER: {"balance": "0x9"}}}))
+    with anvil(shell, "--init", path, "--disable-block-gas-limit", "--number", 9, "--timestamp", 1000) as client:
+        assert client.call("eth_getCode", DEPLOYER, "latest") != "0x"
+        assert client.call("eth_call", TLOAD, "latest") == "0x"
+        client.call("eth_sendTransaction", {"from": client.call("eth_accounts")[9], "to": OTHER, "value": "0x1"})
+        assert client.call("eth_getBalance", OTHER, "latest") == "0xa"
+        block = client.block("latest")
+        assert (int(block["number"], 16), int(block["gasLimit"], 16)) == (10, 2**63 - 1)
+        assert 1000 < int(block["timestamp"], 16) < 2000
+
+
+def test_a_loaded_chain_keeps_its_gas_limit_unless_an_option_sets_it(shell, tmp_path):
+    state = tmp_path / "state.json"
+    with anvil(shell, "--gas-limit", 40_000_000, "--dump-state", state) as client:
+        client.call("evm_mine")
+    for words, gas_limit in (((), 40_000_000), (("--gas-limit", 50_000_000), 50_000_000)):
+        with anvil(shell, "--load-state", state, *words) as client:
+            client.call("anvil_mine", 2)
+            assert [int(client.block(number)["gasLimit"], 16) for number in (2, 3)] == [gas_limit] * 2
