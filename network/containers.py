@@ -155,7 +155,7 @@ def _write_doors(run: RunDirectory, host: str) -> None:
 
 
 def _manifests(run: RunDirectory) -> tuple[str, ...]:
-    return (*MANIFESTS, REMOTE_MANIFEST) if (run.path / REMOTE_FOLDER).exists() else MANIFESTS
+    return (*MANIFESTS, REMOTE_MANIFEST) if run.is_forked else MANIFESTS
 
 
 def _kustomization(run: RunDirectory, names: list[str], image: tuple[str, str, str], namespace: str | None) -> str:

@@ -63,6 +63,11 @@ class Answer:
     pace: str = ""
     """``steady``, ``slower`` than configured, or ``stopped``; empty if it was not checked."""
 
+    @property
+    def has_stopped(self) -> bool:
+        """Whether blocks or finality have stopped. Other problems are slow blocks and nodes that do not take part."""
+        return self.pace == "stopped" or bool(self.votes)
+
     def lines(self) -> list[str]:
         """The text for users."""
         lines = [self.headline]
@@ -91,8 +96,7 @@ class Answer:
 def why(reports: Reports) -> Answer:
     """The most important problem: there are no blocks, or they do not become final."""
     stalled, final = why_stalled(reports), why_not_final(reports)
-    finality_has_stopped = bool(final.votes)
-    return final if stalled.well or (finality_has_stopped and stalled.pace != "stopped") else stalled
+    return final if stalled.well or (final.has_stopped and stalled.pace != "stopped") else stalled
 
 
 def why_stalled(reports: Reports) -> Answer:
@@ -138,7 +142,7 @@ def _bft_stalled(reports: Reports) -> Answer:
         newest = f"#{best.number('head')} is the newest, and decision #{head} came" if reports.on_demand else f"#{head}"
         headline = f"Blocks are decided{slower}: {newest} {ago} ago, final at once (engine {reports.engine})."
         return _going_on(reports, best, headline, slower)
-    if started := _just_started(reports):
+    if started := _just_started(reports, _patience_ms(reports)):
         step = "make decision" if reports.on_demand else "decide"
         return _going_on(reports, best, f"{started} and are about to {step} #{height}.", "")
     weights = reports.weights()
@@ -162,9 +166,9 @@ def _patience_ms(reports: Reports) -> int:
     return PATIENCE_BLOCKS * max(reports.block_time_ms, reports.pace_ms or 0) + PATIENCE_MS
 
 
-def _just_started(reports: Reports) -> str:
-    """A text if the nodes have had no time for a block yet and there is no fault, else empty."""
-    if reports.running_ms is None or reports.running_ms >= _patience_ms(reports) or reports.board.lasting:
+def _just_started(reports: Reports, within_ms: int) -> str:
+    """A text if the nodes have started within this time and there is no fault, else empty."""
+    if reports.running_ms is None or reports.running_ms >= within_ms or reports.board.lasting:
         return ""
     return f"The nodes started {_seconds(reports.running_ms)} ago"
 
@@ -220,6 +224,8 @@ def _bft_view(reports: Reports, report: NodeReport, height: int, voters: Sequenc
 
 
 def _pos_stalled(reports: Reports) -> Answer:
+    if early := _clocks_behind_head(reports):
+        return early
     best = reports.best
     facts = best.consensus
     slot, head = int(facts.get("slot", 0)), facts.get("head") or {}
@@ -232,7 +238,7 @@ def _pos_stalled(reports: Reports) -> Answer:
         slower = _slower(reports) or (f" slowly, {listed(unheard)} propose none" if gap > 2 else "")
         but = " But they do not become final: see evmesh why not-finalized." if _pos_not_final(reports).votes else ""
         return _going_on(reports, best, f"Blocks come{slower}: {where}.{but}", slower)
-    if started := _just_started(reports):
+    if started := _just_started(reports, _patience_ms(reports)):
         return _going_on(reports, best, f"{started} and are about to propose #{best.number('head') + 1}.", "")
     absent = [*_absent(reports), *reports.behind]
     proposer = reports.name_of(facts.get("proposer"))
@@ -245,6 +251,31 @@ def _pos_stalled(reports: Reports) -> Answer:
     )
 
 
+def _clocks_behind_head(reports: Reports) -> Answer | None:
+    """The answer if all nodes must wait for their clocks, because a block needs a later slot than its parent."""
+    wait_ms = min(_ms_until_free_slot(reports, report.consensus) for report in reports.answering)
+    if wait_ms <= _patience_ms(reports):
+        return None
+    best, names = reports.best, tuple(report.name for report in reports.answering)
+    if wrong := [name for name in names if name in reports.flaws and reports.flaws[name].clock_ms < 0]:
+        causes = causes_of(reports, {}, wrong)
+    elif (best.consensus.get("head") or {}).get("slot"):
+        remedy = f"wait, or for each node: evmesh clock NODE --offset {wait_ms // 1000}s"
+        causes = [Cause(names, "the clock was ahead when that block was made", remedy=remedy)]
+    else:
+        remedy = "wait, or start a network with an earlier timestamp, in seconds"
+        causes = [Cause(names, "the genesis timestamp is in the future", remedy=remedy)]
+    ahead = f"the timestamp of #{best.number('head')} is ahead of the nodes' clocks"
+    return Answer(False, f"No block can come for {_seconds(wait_ms)}: {ahead}.", causes=tuple(causes), pace="stopped")
+
+
+def _ms_until_free_slot(reports: Reports, facts: Mapping[str, Any]) -> int:
+    """The time until the slot after that of a node's head; negative if that slot has begun."""
+    slot = int(facts.get("slot", 0))
+    slots_ahead = int((facts.get("head") or {}).get("slot", slot)) - slot
+    return int(facts.get("nextSlotInMs", 0)) + slots_ahead * reports.block_time_ms
+
+
 def _usual_gap(reports: Reports, unheard: Iterable[str]) -> int:
     """How many slots in a row can be empty because of unreachable proposers, without the chain having stopped."""
     weights = reports.weights()
@@ -253,6 +284,8 @@ def _usual_gap(reports: Reports, unheard: Iterable[str]) -> int:
 
 
 def _pos_not_final(reports: Reports) -> Answer:
+    if early := _clocks_behind_head(reports):
+        return early
     right = [report for report in reports.answering if report.name not in reports.flaws] or reports.answering
     best = max(right, key=lambda report: report.number("finalized"))
     epoch = max(int(report.consensus.get("epoch", 0)) for report in right)
@@ -263,6 +296,10 @@ def _pos_not_final(reports: Reports) -> Answer:
     if lag <= POS_LAG_EPOCHS:
         headline = f"Finality follows: #{number} (epoch {final_epoch}) is final, now is epoch {epoch}."
         return Answer(not absent, headline, causes=tuple(causes_of(reports, {best.name: absent}, ())))
+    # the epochs in which the network was down count as lag, and so do those since an old genesis timestamp
+    epochs, epoch_ms = POS_LAG_EPOCHS + 1, int(best.consensus.get("slotsPerEpoch", 2)) * reports.block_time_ms
+    if not absent and (started := _just_started(reports, epochs * epoch_ms + PATIENCE_MS)):
+        return Answer(True, f"{started}; finality needs up to {epochs} epochs.")
     views = [_pos_view(reports, report) for report in reports.answering]
     weights = reports.weights()
     total = sum(weights.values())

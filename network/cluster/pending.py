@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, Final
 
 from evmesh.network.client import Ask, NodeClient, ask_all
 from evmesh.network.cluster.causes import Cause
@@ -12,6 +12,9 @@ from evmesh.network.cluster.observer import clients_of
 from evmesh.network.cluster.reports import Reports, listed, take_reports
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import Failure
+
+Json = dict[str, Any]
+_RAISE_FEE: Final = "send it again with a higher fee."
 
 
 def why_pending(run: RunDirectory, transaction_hash: str) -> Answer:
@@ -53,54 +56,90 @@ def why_waits(reports: Reports, clients: Sequence[NodeClient], transaction_hash:
             "of the same sender and nonce.",
         )
     client = next(client for client in clients if client.name == knowing[0])
-    transaction = found[knowing[0]]["transaction"]
-    where = f"{listed(knowing)} {'have' if len(knowing) > 1 else 'has'} it in the pool"
-    reason = _own_reason(client, transaction)
-    if reason is not None:
-        return Answer(False, f"{where}. {reason}")
-    stalled = why_stalled(reports)
-    if not stalled.well and stalled.votes:
-        headline = f"{where}, and no blocks come. {stalled.headline}"
-        return Answer(False, headline, stalled.votes, stalled.causes, stalled.needed)
     unaware = [name for name in found if name not in knowing]
-    causes = []
-    for name in unaware:
-        cut = reports.cuts(knowing[0], name)
-        if cut is not None:
-            causes.append(Cause((name,), f"has not received it: {cut}", cut.kind, cut.clock, "evmesh heal"))
-    if causes:
-        return Answer(False, f"{where} only.", causes=tuple(causes))
-    if reports.mining == "off":
-        return Answer(True, f"{where}. It waits for evm_mine, because mining is off.")
-    return Answer(True, f"{where}; nothing prevents it. One of the next blocks should include it.")
+    return _why_in_pool(reports, client, found[client.name]["transaction"], knowing, unaware)
 
 
-def _ask(client: NodeClient, transaction_hash: str) -> dict[str, Any]:
+def _ask(client: NodeClient, transaction_hash: str) -> Json:
     transaction, receipt = client.batch(
         [("eth_getTransactionByHash", [transaction_hash]), ("eth_getTransactionReceipt", [transaction_hash])]
     )
     return {"transaction": transaction, "receipt": receipt}
 
 
-def _own_reason(client: NodeClient, transaction: dict[str, Any]) -> str | None:
-    """A reason in the transaction itself, or None."""
-    sender = bytes.fromhex(transaction["from"][2:])
-    nonce, next_nonce = int(transaction["nonce"], 16), client.nonce(sender, "latest")
-    if nonce > next_nonce:
-        gap = f"nonce {next_nonce}" if nonce == next_nonce + 1 else f"nonces {next_nonce} to {nonce - 1}"
-        pending = client.nonce(sender, "pending")
-        sent = "" if pending < nonce else " They are also waiting in the pool."
-        return f"It has nonce {nonce}, and {transaction['from']} has not used {gap} yet.{sent}"
-    block = client.block("latest")
-    base_fee = int(block.get("baseFeePerGas") or "0x0", 16)
-    offered = int(transaction.get("maxFeePerGas") or transaction.get("gasPrice") or "0x0", 16)
-    if offered < base_fee:
-        return f"It pays at most {offered} wei a gas, and the base fee is {base_fee}: send it again with a higher fee."
-    gas, limit = int(transaction["gas"], 16), int(block["gasLimit"], 16)
+def _why_in_pool(
+    reports: Reports, client: NodeClient, transaction: Json, knowing: Sequence[str], unaware: Sequence[str]
+) -> Answer:
+    """Why it stays in the pool of ``client``. ``knowing`` and ``unaware``: the nodes that have it, and the others."""
+    where = f"{listed(knowing)} {'have' if len(knowing) > 1 else 'has'} it in the pool"
+    block = _next_block(client)
+    left_out = transaction["hash"] not in block["transactions"]
+    if left_out and (reason := _reason_of_sender(client, transaction, block)):
+        return Answer(False, f"{where}. {reason}")
+    stalled = why_stalled(reports)
+    if stalled.has_stopped:
+        headline = f"{where}, and no blocks come. {stalled.headline}"
+        return Answer(False, headline, stalled.votes, stalled.causes, stalled.needed)
+    causes = [
+        Cause((name,), f"has not received it: {fault}", fault.kind, fault.clock, "evmesh heal")
+        for name in unaware
+        if (fault := reports.cuts(client.name, name) or reports.spoils(client.name, name))
+    ]
+    if causes:
+        return Answer(False, f"{where} only.", causes=tuple(causes))
+    if left_out and _number(block, "gasUsed") + _number(transaction, "gas") > _number(block, "gasLimit"):
+        others = f"{len(block['transactions'])} other transaction{'s' * (len(block['transactions']) != 1)}"
+        return Answer(True, f"{where}. The next block is full with {others}, so it waits for a later one.")
+    if reports.mining == "off":
+        return Answer(True, f"{where}. It waits for evm_mine, because mining is off.")
+    return Answer(True, f"{where}; nothing prevents it. One of the next blocks should include it.")
+
+
+def _next_block(client: NodeClient) -> Json:
+    """The pending block. If the node is too busy to build it, the head is the best guess."""
+    try:
+        return client.block("pending")
+    except Failure:
+        return client.block("latest")
+
+
+def _reason_of_sender(client: NodeClient, transaction: Json, block: Json) -> str | None:
+    """A reason in the transaction or in an earlier one of its sender, or None. ``block``: the pending block."""
+    sender, nonce = bytes.fromhex(transaction["from"][2:]), _number(transaction, "nonce")
+    if (missing := client.nonce(sender, "pending")) < nonce:
+        return f"It has nonce {nonce}, and {transaction['from']} has not used nonce {missing} yet."
+    taken, balance = set(block["transactions"]), client.balance(sender)
+    executable = client.call("txpool_contentFrom", transaction["from"])["pending"].values()
+    for earlier in sorted(executable, key=lambda one: _number(one, "nonce")):
+        earlier_nonce = _number(earlier, "nonce")
+        if (
+            earlier_nonce < nonce
+            and earlier["hash"] not in taken
+            and (reason := _unfit(client, earlier, block, balance))
+        ):
+            return f"It waits for {earlier['hash']}, which has its sender's nonce {earlier_nonce}. That one {reason}"
+    reason = _unfit(client, transaction, block, balance)
+    return reason and f"It {reason}"
+
+
+def _unfit(client: NodeClient, transaction: Json, block: Json, balance: int) -> str | None:
+    """Why the pending block cannot take a transaction, as a sentence without its subject; or None."""
+    offered = _number(transaction, "maxFeePerGas") or _number(transaction, "gasPrice")
+    if offered < (base_fee := _number(block, "baseFeePerGas")):
+        return f"pays at most {offered} wei a gas, and the base fee is {base_fee}: {_RAISE_FEE}"
+    if "maxFeePerBlobGas" in transaction:
+        for_blobs = _number(transaction, "maxFeePerBlobGas")
+        blob_fee = int(client.call("eth_feeHistory", "0x1", "latest", [])["baseFeePerBlobGas"][-1], 16)
+        if for_blobs < blob_fee:
+            return f"pays at most {for_blobs} wei a blob gas, and the blob base fee is {blob_fee}: {_RAISE_FEE}"
+    gas, limit = _number(transaction, "gas"), _number(block, "gasLimit")
     if gas > limit:
-        return f"It asks for {gas} gas, and a block has {limit}."
-    cost = gas * offered + int(transaction["value"], 16)
-    balance = client.balance(sender)
+        return f"asks for {gas} gas, and a block has {limit}."
+    cost = gas * offered + _number(transaction, "value")
     if balance < cost:
-        return f"Its sender has {balance} wei, and it may cost {cost}."
+        return f"may cost {cost} wei, and its sender has {balance}."
     return None
+
+
+def _number(members: Json, key: str) -> int:
+    return int(members.get(key) or "0x0", 16)

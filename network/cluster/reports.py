@@ -194,7 +194,7 @@ def take_reports(
     clients = [client for client in everyone if states[client.name] == "running"]
     validators = {(node.validator or "").lower(): node.name for node in network.nodes}
     now_ms = time.time_ns() // 1_000_000
-    taken_ms = now_ms + network.clock_ahead_ms
+    taken_ms = now_ms + (network.clock_ahead_ms if run.is_forked else 0)
     records = filter(None, (run.record(client.name) for client in clients))
     running_ms = max((now_ms - record.started_ms for record in records), default=None)
     flaws = flaws_of(run)

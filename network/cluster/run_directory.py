@@ -125,7 +125,7 @@ class NetworkFile:
     page_port: int | None = None
     """The port of the cluster page on loopback, or None if there is no page."""
     first_block: int = 0
-    """The number of the genesis block. It is above 0 if the network starts from another chain's state."""
+    """The number of the genesis block."""
     format: int = FORMAT
 
     @property
@@ -136,7 +136,7 @@ class NetworkFile:
 
     @property
     def clock_ahead_ms(self) -> int:
-        """How far the nodes' clocks are ahead. On top of another chain's state they continue from its block."""
+        """How far the nodes' clocks are ahead on top of another chain's state, where they continue from its block."""
         return 1000 * self.genesis_timestamp - self.created_ms if self.first_block and not self.mining else 0
 
     @property
@@ -155,6 +155,11 @@ class RunDirectory:
     def name(self) -> str:
         """The name of the network."""
         return self.path.name
+
+    @property
+    def is_forked(self) -> bool:
+        """Whether the network has another chain's state."""
+        return (self.path / REMOTE_FOLDER).exists()
 
     @property
     def genesis_file(self) -> Path:

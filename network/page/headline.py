@@ -39,8 +39,7 @@ def _worst(
     final = _final_conflict(reports, memory)
     if final is not None:
         return _headline("bad", f"Two final blocks at height {final}", ["Nodes hold different blocks as final."])
-    # without votes to check, the only problem can be nodes that do not take part
-    stopped = [answer.headline] if answer.votes and not answer.well else []
+    stopped = [answer.headline] if answer.has_stopped else []
     details = [*stopped, *causes]
     if fork is not None:
         number, sides = fork
@@ -51,7 +50,7 @@ def _worst(
         title = f"A block is invalid for {listed(reports.dissenters)}, but not for other nodes"
         return _headline("bad", title, details)
     silent = [report for report in reports.nodes if not report.answers]
-    if not answer.well and answer.votes:
+    if answer.has_stopped:
         return _headline("warn", "Finality has stopped", details)
     if silent:
         text = ", ".join(f"{report.name} is {report.state}" for report in silent)

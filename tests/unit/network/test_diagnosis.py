@@ -258,6 +258,36 @@ def test_slots_in_which_the_network_was_down_are_no_standstill():
     assert not why_stalled(replace(resumed, board=on("partition", "n0", "n1"))).well
 
 
+def test_finality_has_time_to_follow_after_a_start():
+    resumed = replace(reports([pos_node(name, 20, 7, {}) for name in NAMES], engine="pos"), running_ms=3_000)
+    answer = why_not_final(resumed)
+    assert (answer.well, answer.lines()) == (True, ["The nodes started 3.0 s ago; finality needs up to 4 epochs."])
+    assert "not become final" not in why_stalled(resumed).headline
+    for later in (replace(resumed, running_ms=60_000), replace(resumed, board=on("partition", "n0", "n1"))):
+        assert "Finality stopped" in why_not_final(later).headline
+    assert (
+        "Finality stopped"
+        in why_not_final(replace(resumed, nodes=[*resumed.nodes[:3], NodeReport("n3", "stopped")])).headline
+    )
+
+
+def with_clock_in_slot(node, slot):
+    return replace(node, consensus={**node.consensus, "slot": slot, "epoch": slot // 2, "nextSlotInMs": 400})
+
+
+@pytest.mark.parametrize("question", [why_stalled, why_not_final])
+def test_clocks_that_are_behind_the_newest_block_stop_the_chain(question):
+    nodes = [pos_node(name, 1800, 1798, {}) for name in NAMES]
+    behind = reports([with_clock_in_slot(node, 30) for node in nodes], engine="pos")
+    answer = question(behind)
+    assert answer.headline == "No block can come for 3570.4 s: the timestamp of #1800 is ahead of the nodes' clocks."
+    assert (answer.well, answer.pace) == (False, "stopped")
+    assert "evmesh clock NODE --offset 3570s" in answer.lines()[-1]
+    wrong = replace(behind, flaws=dict.fromkeys(NAMES, Flaws(clock_ms=-3_600_000)))
+    assert "evmesh clock n0 --clear" in question(wrong).lines()[-1]
+    assert question(reports([with_clock_in_slot(nodes[0], 30), *nodes[1:]], engine="pos")).pace != "stopped"
+
+
 @pytest.mark.parametrize(("final", "hint"), [(7, "try evmesh reorg --depth 2"), (9, "wait for the next block")])
 def test_a_refused_reorg_suggests_only_a_possible_depth(final, hint):
     with pytest.raises(BadInput) as refused:

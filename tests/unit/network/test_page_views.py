@@ -158,6 +158,14 @@ def test_headlines():
     assert headline(nobody, memory, None)["tone"] == "bad"
 
 
+def test_nodes_that_wait_for_their_clocks_are_not_well():
+    waiting, memory = reports_of(*(node(name, BASE, nextSlotInMs=60_000) for name in VALIDATORS.values())), Following()
+    memory.take(waiting)
+    told = headline(waiting, memory, None)
+    assert told["tone"] == "warn"
+    assert "ahead of the nodes' clocks" in told["details"][0]
+
+
 def test_a_node_that_refuses_the_decided_block_does_not_count_as_agreeing():
     stuck = node("n3", BASE[:3], final=2, height=3, refusedDecision="a3")
     others = [node(name, BASE, final=5, lastDecidedMs=5_000) for name in ("n0", "n1", "n2")]
