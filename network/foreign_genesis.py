@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import difflib
 import time
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import field
 from functools import lru_cache
 from pathlib import Path
@@ -16,8 +16,10 @@ from typing import Any, Final
 
 from evmesh.network.accounts import checksum_address
 from evmesh.network.failures import BadInput
+from evmesh.network.manifest import Manifest
 from evmesh.network.user_files import number_of, read_json
-from evmesh.node.execution.header import EXTRA_DATA_MAX
+from evmesh.node.evm.gas_schedule import GasSchedule
+from evmesh.node.execution.header import EXTRA_DATA_MAX, GAS_LIMIT_MIN
 from evmesh.node.forks.schedule import BLOB_SCHEDULE_NAMES, NUMBERED_FORKS, TIMED_FORKS
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.foreign_json import GENESIS_BYTES_MAX
@@ -319,3 +321,20 @@ def after_the_merge(genesis: ForeignGenesis, engine: str) -> ForeignGenesis:
         config |= dict.fromkeys(added, 0)
         notes.append(f"{' and '.join(added)} added: this network needs the fork from block 0 on")
     return ForeignGenesis(genesis.path, genesis.document | {"config": config}, notes)
+
+
+def header_warnings(document: Mapping[str, Any], manifest: Manifest) -> Iterator[str]:
+    """What will surprise the user. These are no errors: a network without blocks can still answer calls."""
+    for name, key in HEADER_SETTINGS.items():
+        if name in manifest.given and number_of(document.get(key), getattr(Manifest(), name)) != getattr(
+            manifest, name
+        ):
+            yield f"the setting {name} has no effect; write {key} in the file"
+    gas_limit = number_of(document.get("gasLimit"), Manifest().gas_limit)
+    if gas_limit < GAS_LIMIT_MIN:
+        yield f"gasLimit is {gas_limit}, and no block is valid with less than {GAS_LIMIT_MIN}; raise it"
+    elif gas_limit < GasSchedule().tx_base:
+        yield f"gasLimit is {gas_limit}, so no transfer fits into a block; raise it"
+    timestamp = number_of(document.get("timestamp"), 0)
+    if ENGINES[manifest.consensus].in_slots and timestamp > time.time() + 1:
+        yield f"timestamp is {timestamp} seconds after 1970, and {manifest.consensus} makes no blocks before that time"

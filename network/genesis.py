@@ -119,7 +119,7 @@ def adopt_genesis(
     """
     # imported here, because they are slow to load, and only --genesis needs them
     from evmesh.network.anvil_genesis import as_in_anvil
-    from evmesh.network.foreign_genesis import after_the_merge, read_foreign, without_signers
+    from evmesh.network.foreign_genesis import after_the_merge, header_warnings, read_foreign, without_signers
 
     given = without_signers(read_foreign(path, needs_config=not manifest.like_anvil))
     if manifest.like_anvil:
@@ -138,6 +138,8 @@ def adopt_genesis(
         raise BadInput(f"{path}: it has gasUsed, but its gasLimit is 1", "raise gasLimit")
     for note in genesis.notes:
         report(f"note: {path}: {note}")
+    for warning in header_warnings(document, manifest):
+        report(f"warning: {path}: {warning}")
     if config.get("chainId", 0) == 0:
         report(f"note: {path}: it has no chain id, so the network gets chain id {manifest.chain_id}")
         config = config | {"chainId": manifest.chain_id}

@@ -33,7 +33,9 @@ FULL: Final = 0.9
 
 def warning(network: NetworkFile, evm: str) -> str:
     """A text if blocks cannot become full on this machine, else empty. ``evm``: the nodes' virtual machine."""
-    return _warning(network, evm, _recovery_seconds(), os.cpu_count() or 1) if network.block_time_ms else ""
+    if network.mining in ("demand", "off"):  # no block has to be ready at a certain time
+        return ""
+    return _warning(network, evm, _recovery_seconds(), os.cpu_count() or 1)
 
 
 def _warning(network: NetworkFile, evm: str, recovery_seconds: float, processors: int) -> str:

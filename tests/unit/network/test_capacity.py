@@ -27,5 +27,7 @@ def test_nothing_is_said_of_blocks_that_become_full():
     assert "has time for 36 M gas of transfers, or 4 M gas" in said(36_000_000, 8, evm="plain")
 
 
-def test_blocks_on_demand_are_never_late():
-    assert not capacity.warning(SimpleNamespace(gas_limit=10**12, block_time_ms=0), "native")
+@pytest.mark.parametrize(("mining", "warns"), [("demand", False), ("off", False), ("interval", True), ("", True)])
+def test_blocks_on_demand_are_never_late(mining, warns):
+    network = SimpleNamespace(gas_limit=10**12, block_time_ms=1000, mining=mining, nodes=[None])
+    assert bool(capacity.warning(network, "native")) == warns

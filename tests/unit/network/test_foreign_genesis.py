@@ -123,3 +123,27 @@ def test_what_cannot_be_used_is_named(tmp_path, document, words):
     with pytest.raises(ValueError if "bogota" in words else BadInput) as caught:
         adopted(tmp_path, document)
     assert words in str(caught.value)
+
+
+def test_a_setting_that_the_file_overrules_is_reported(tmp_path):
+    document = FORMS["ethash"] | {"gasLimit": hex(8_000_000)}
+    genesis, told = adopted(tmp_path, document, gas_limit=50_000_000)
+    assert genesis.gas_limit == 8_000_000
+    assert "the setting gas_limit has no effect; write gasLimit in the file" in told
+    assert "no effect" not in adopted(tmp_path, document, gas_limit=8_000_000)[1]
+
+
+@pytest.mark.parametrize(
+    ("header", "engine", "warning"),
+    [
+        ({"gasLimit": "4999"}, "bft", "no block is valid"),
+        ({"gasLimit": "5000"}, "bft", "no transfer fits"),
+        ({"gasLimit": "21000"}, "bft", ""),
+        ({"timestamp": str(1000 * 1_800_000_000)}, "pos", "no blocks before that time"),
+        ({"timestamp": str(1000 * 1_800_000_000)}, "bft", ""),
+        ({"timestamp": "1700000000"}, "pos", ""),
+    ],
+)
+def test_a_header_with_which_nothing_happens_gets_a_warning(tmp_path, header, engine, warning):
+    _, told = adopted(tmp_path, FORMS["ethash"] | header, consensus=engine)
+    assert warning in told if warning else "warning" not in told
