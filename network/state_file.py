@@ -19,6 +19,7 @@ from evmesh.network.failures import BadInput, Failure
 from evmesh.network.user_files import json_of, number_of, read_bytes, text_of, writing
 from evmesh.node.primitives.hexadecimal import from_data, to_data
 from evmesh.node.primitives.scalars import Address
+from evmesh.node.state.pinned import PIN
 from evmesh.node.state.view import account_key, slot_key
 
 GZIP: Final = b"\x1f\x8b"
@@ -28,6 +29,10 @@ PART_BYTES: Final = 2 * 2**20
 """The JSON text of one part. A larger block gets a part of its own, which is compressed like all others."""
 SLOTS_AT_ONCE: Final = 4096
 """The storage of a larger contract is spread over several parts."""
+FORKED_SHARE: Final = 16
+"""On another chain's state parts are so many times smaller, because the node fetches each slot's old value."""
+NAMES_SHOWN: Final = 5
+_SLOT_0, _WORD_1 = (f"0x{number:064x}" for number in (0, 1))
 
 Json = dict[str, Any]
 
@@ -65,27 +70,72 @@ def _document(content: bytes, path: Path) -> object:
 
 
 def load(
-    client: NodeClient, state: Json, warn: Callable[[str], None], on_part: Callable[[int], None] = lambda percent: None
+    client: NodeClient,
+    state: Json,
+    warn: Callable[[str], None],
+    on_part: Callable[[int], None] = lambda percent: None,
+    forked: bool = False,
 ) -> None:
     """Write the accounts of a ``read`` state to the network, and continue after its last block. Raises Failure.
 
-    After each part, ``on_part`` gets the percentage that is loaded.
+    After each part, ``on_part`` gets the percentage that is loaded. ``forked``: the network has another chain's state.
     """
-    pieces = (*_accounts(state["accounts"]), *_blocks(state, warn))
+    accounts, share = state["accounts"], FORKED_SHARE if forked else 1
+    if forked and to_data(PIN) in accounts:
+        accounts = _without_false_slots(client, accounts, warn)
+    blocks = _blocks(state, warn)
+    if forked and blocks and (problem := _problem_on_fork(client, blocks[0]["blocks"][0]["header"])):
+        warn(problem)
+        blocks = []
+    pieces = (*_accounts(accounts, SLOTS_AT_ONCE // share), *blocks)
     done = 0
-    for part in _parts(pieces):
+    for part in _parts(pieces, PART_BYTES // share):
         client.call("anvil_loadState", to_data(gzip.compress(json.dumps(part).encode(), compresslevel=6)))
         done += len(part["accounts"]) + len(part["blocks"])
         on_part(100 * done // max(1, len(pieces)))
 
 
-def _parts(pieces: Iterable[Json]) -> Iterator[Json]:
+def _without_false_slots(client: NodeClient, accounts: Json, warn: Callable[[str], None]) -> Json:
+    """Repair a file of an earlier version, which has the account PIN. Call this before anything is loaded.
+
+    That version saved 1 for slot 0 of the other chain's contracts, unless a user had changed that slot.
+    """
+    repaired: Json = {}
+    for address, account in accounts.items():
+        storage = account.get("storage") if isinstance(account, dict) else None
+        has_one = isinstance(storage, dict) and storage.get(_SLOT_0) == _WORD_1
+        if has_one and client.call("eth_getCode", address, "latest") != "0x":
+            others = {slot: word for slot, word in account["storage"].items() if slot != _SLOT_0}
+            repaired[address] = account | {"storage": others}
+    if repaired:
+        more = f" and {len(repaired) - NAMES_SHOWN} more" if len(repaired) > NAMES_SHOWN else ""
+        warn(
+            f"slot 0 of {', '.join(islice(repaired, NAMES_SHOWN))}{more} keeps the other chain's value, because an "
+            "earlier evmesh saved 1 there by mistake. If you had set it to 1, set it again"
+        )
+    return accounts | repaired
+
+
+def _problem_on_fork(client: NodeClient, first: Json) -> str:
+    """A warning if the blocks from ``first`` on do not follow the network's block of the other chain; else empty."""
+    pinned = client.call("anvil_metadata")["forkedNetwork"]
+    if first.get("parentHash") == pinned["forkBlockHash"]:
+        return ""
+    before = number_of(first["number"], 0) - 1
+    is_earlier_or_later = 0 <= before != pinned["forkBlockNumber"]
+    return (
+        f"the state's blocks do not follow block {pinned['forkBlockNumber']} of the other chain, so only its accounts "
+        "are loaded" + (f"; to keep its blocks, add --fork-block-number {before}" if is_earlier_or_later else "")
+    )
+
+
+def _parts(pieces: Iterable[Json], part_bytes: int) -> Iterator[Json]:
     """Join small dumps to fewer, larger ones."""
     part, size = _empty_part(), 0
     for piece in pieces:
         piece_size = len(json.dumps(piece))
         same_account = not part["accounts"].keys().isdisjoint(piece.get("accounts", ()))
-        if size and (size + piece_size > PART_BYTES or same_account):
+        if size and (size + piece_size > part_bytes or same_account):
             yield part
             part, size = _empty_part() | {"continues": True}, 0
         part["accounts"] |= piece.get("accounts", {})
@@ -99,7 +149,7 @@ def _empty_part() -> Json:
     return {"accounts": {}, "blocks": [], "transactions": []}
 
 
-def _accounts(accounts: Json) -> Iterator[Json]:
+def _accounts(accounts: Json, slots_at_once: int) -> Iterator[Json]:
     """A piece for each account, or several if it has many slots. The node checks the values.
 
     Accounts and slots come in the order of their keys in the trie. Then each decision changes neighbouring leaves. In
@@ -112,7 +162,7 @@ def _accounts(accounts: Json) -> Iterator[Json]:
             yield {"accounts": {address: account}}
             continue
         slots = iter(sorted(storage, key=lambda name: slot_key(number_of(name, 0) % 2**256)))
-        while some := {slot: storage[slot] for slot in islice(slots, SLOTS_AT_ONCE)}:
+        while some := {slot: storage[slot] for slot in islice(slots, slots_at_once)}:
             yield {"accounts": {address: {**account, "storage": some}}}
 
 

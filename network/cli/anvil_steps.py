@@ -67,7 +67,7 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
             if flags["no_create2"]:
                 client.call("anvil_setCode", FACTORY, "0x")
             if source is not None and loaded is not None:
-                _load(client, source, loaded, out)
+                _load(client, source, loaded, manifest.is_forked, out)
                 if "gas_limit" in manifest.given:
                     client.call("evm_setBlockGasLimit", manifest.gas_limit)
             if flags["base_fee"] is not None:
@@ -135,10 +135,10 @@ def _with_first_port(manifest: Manifest, port: int) -> Manifest:
     return replace(manifest, node={"n0": NodeManifest(port=port)})
 
 
-def _load(client: NodeClient, source: Path, state: dict[str, Any], out: Output) -> None:
+def _load(client: NodeClient, source: Path, state: dict[str, Any], forked: bool, out: Output) -> None:
     show = (lambda percent: None) if out.quiet else Progress("state loaded, in percent", None).at
     try:
-        state_file.load(client, state, lambda problem: out.progress(f"warning: {problem}"), show)
+        state_file.load(client, state, lambda problem: out.progress(f"warning: {problem}"), show, forked)
     except RpcError as error:
         raise Failure(f"{state_file.file_at(source)} cannot be loaded: {error.sentence}") from None
 

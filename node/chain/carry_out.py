@@ -171,8 +171,6 @@ def _reset(chain: Chain, position: Position, order: Reset, clock: int) -> Outcom
 
 
 def _keep(chain: Chain, position: Position, blocks: Sequence[KeptBlock]) -> Outcome:
-    if chain.pinned is not None:
-        return Outcome(position)  # these nodes read the state of every block, and kept blocks have none
     batch = Batch()
     for kept in blocks:
         # never replace a block that these nodes have executed

@@ -37,7 +37,7 @@ from evmesh.node.primitives import rlp
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Hash32
 from evmesh.node.runtime.runtime import Runtime
-from evmesh.node.state.view import StateView, is_state_root
+from evmesh.node.state.view import StateView
 from evmesh.node.storage.database import Batch, Database
 from evmesh.node.telemetry.logs import Log
 from evmesh.node.trie.nodes import NodeSource
@@ -378,12 +378,12 @@ class Chain:
 
     def has_state(self, header: Header) -> bool:
         """Whether the state after a block is there. Blocks from anvil_loadState have none."""
-        if not self._views.with_grounds or self.pinned is not None or header.hash == self.head.hash:
+        if not self._views.with_grounds or header.hash == self.head.hash:
             return True
         root = self.ground(header).root
         if root == EMPTY_TRIE_ROOT:  # anvil writes this root into its genesis block, although that has accounts
             return not self.genesis.alloc
-        if root != self._root_found and is_state_root(root, self._views.nodes_of(root)):
+        if root != self._root_found and self._views.is_state(root):
             self._root_found = root
         return root == self._root_found
 

@@ -38,8 +38,16 @@ def problem_with(kept: KeptBlock) -> str:
     return ""
 
 
+def has_a_place(chain: Chain, header: Header) -> bool:
+    """Whether a block has a known parent, or can be the first. On another chain's state that follows the pinned one."""
+    if chain.pinned is None or chain.header_by_hash(header.parent_hash) is not None:
+        return True
+    first = chain.header_by_number(chain.first_number)
+    return first is not None and (header.number, header.parent_hash) == (first.number, first.parent_hash)
+
+
 def has_no_gaps(chain: Chain, head: Header) -> bool:
-    """Whether each stored block from ``head`` back to the canonical chain has the number after its parent's."""
+    """Whether each stored block from ``head`` back to the canonical chain has a place, right after its parent."""
     header = head
     while (parent := chain.header_by_hash(header.parent_hash)) is not None:
         if header.number != parent.number + 1:
@@ -47,4 +55,4 @@ def has_no_gaps(chain: Chain, head: Header) -> bool:
         if chain.store.canonical_hash(parent.number) == header.parent_hash:
             break
         header = parent
-    return True
+    return has_a_place(chain, header)

@@ -48,10 +48,6 @@ class _Job:
     fetches: int = 0
 
 
-def _together(missing: Sequence[NotHere]) -> NotHere:
-    return NotHere(*dict.fromkeys(fact for one in missing for fact in one.facts), block=missing[0].block)
-
-
 class ReadingAhead:
     """The transactions that wait for facts."""
 
@@ -119,7 +115,7 @@ class ReadingAhead:
                         await self._released.wait()
                 # after the transactions of other senders, one may read more than it did alone
                 while missing := await self._runtime.workers.run(self._rehearse, transactions):
-                    await self._pinned.fetch(_together(list(missing.values())))
+                    await self._pinned.fetch(NotHere.together(list(missing.values())))
 
     def _add(self, job: _Job) -> None:
         self._jobs.append(job)
@@ -141,7 +137,7 @@ class ReadingAhead:
             for job in jobs:
                 lacking = [tx.hash for tx in job.transactions if tx.hash in missing]
                 if lacking and job.fetches < ROUNDS_MAX:
-                    together = _together([missing[tx_hash] for tx_hash in lacking])
+                    together = NotHere.together([missing[tx_hash] for tx_hash in lacking])
                     self._fetch_soon(_Job(job.transactions, lacking[0], job.fetches + 1), together)
                 self._release(job)
             self.on_ready()

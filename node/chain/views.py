@@ -12,7 +12,7 @@ from evmesh.node.chain.store import ChainStore, CorruptDatabase
 from evmesh.node.primitives.bounded_cache import BoundedCache
 from evmesh.node.primitives.scalars import ZERO_HASH, Hash32
 from evmesh.node.state.pinned import ChangedNodes, PinnedView, pin_of
-from evmesh.node.state.view import StateView, TrieView
+from evmesh.node.state.view import StateView, TrieView, is_state_root
 from evmesh.node.trie.node_cache import NodeCache
 from evmesh.node.types.blocks import Block, Header
 
@@ -88,8 +88,12 @@ class Views:
         """The other chain's block that the state after this block starts from: its facts and its number."""
         if self._pinned is None:
             return None
-        block_hash, number = pin_of(header.state_root, self._nodes)
+        block_hash, number = pin_of(self.ground(header).root, self._nodes)  # a block of a dump has only that state
         return self._pinned.of(block_hash), number
+
+    def is_state(self, root: Hash32) -> bool:
+        """Whether there is a state with this root, which may come from outside."""
+        return is_state_root(root, self._nodes)
 
     def ground(self, header: Header) -> Ground:
         """The state and header fields with which the next block starts."""
@@ -144,9 +148,9 @@ class Views:
         If the chain starts from another chain's state, that chain has it. Otherwise only the first block's parent hash
         is known, and all lower blocks have the hash 0.
         """
-        if (pin := self.pin(parent)) is not None:
-            return pin[0].block_hash(number)
         first = self._store.first_header()
+        if self._pinned is not None:  # not by the parent's state, because a block of a dump has none
+            return self._pinned.of(first.parent_hash).block_hash(number)
         if number >= first.number:
             raise CorruptDatabase(f"no canonical block {number} below block {parent.number}")
         return first.parent_hash if number == first.number - 1 else ZERO_HASH

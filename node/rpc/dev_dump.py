@@ -11,6 +11,7 @@ from typing import Final
 
 import orjson
 
+from evmesh.node.chain.kept_blocks import has_a_place
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
 from evmesh.node.rpc.api import Api
 from evmesh.node.rpc.dump_parts import Part, dump_parts
@@ -18,6 +19,8 @@ from evmesh.node.rpc.dumped_blocks import read_blocks
 from evmesh.node.rpc.errors import refused
 from evmesh.node.rpc.methods import Json, dev_method
 from evmesh.node.rpc.parameters import ParameterError, address, amount, data, fields
+from evmesh.node.rpc.work_lane import Deadline
+from evmesh.node.state.pinned import PIN, NotHere
 from evmesh.node.types.decisions import Adopt, Keep, KeptBlock
 from evmesh.node.types.invalid import InvalidTransaction
 from evmesh.node.types.operations import (
@@ -82,15 +85,19 @@ async def load_state(api: Api, dump: bytes) -> bool:
     Its blocks, transactions and receipts replace those of this chain. States before its last block are not available.
     A large dump can come in parts, the oldest blocks first. Each part but the first then has ``"continues": true``, so
     that the last block of the previous part loses its state. A part with ``"more_parts": true`` does not move the head.
+    On another chain's state, the blocks are only loaded if they follow the same block of that chain.
     """
     api.dev.check()
-    writes, blocks, problem, flags = await api.trace_lane.run(_read, dump)
+    chain = api.backend.chain
+    writes, blocks, problem, flags = await api.trace_lane.run(_read, dump, chain.pinned is not None)
+    if blocks and not has_a_place(chain, blocks[0].block.header):
+        blocks, problem = [], "they follow another block of the other chain"
     if problem:
         api.backend.log.warning("the blocks of the dump are left out", why=problem)
-    operations = iter(writes)
+    operations, deadline = iter(writes), Deadline(api.backend.runtime.clock, api.backend.limits.request_time_ms)
     while portion := tuple(islice(operations, OPERATIONS_MAX)):
-        await api.dev.change_state(*portion)
-    if blocks and api.backend.ledger is not None and api.backend.chain.pinned is None:
+        await _write(api, portion, deadline)
+    if blocks and api.backend.ledger is not None:
         for some in _portions(blocks):
             await api.dev.order(Keep(some))
         if "more_parts" not in flags:
@@ -99,7 +106,20 @@ async def load_state(api: Api, dump: bytes) -> bool:
     return True
 
 
-def _read(dump: bytes) -> tuple[list[Operation], list[KeptBlock], str, list[str]]:
+async def _write(api: Api, operations: Sequence[Operation], deadline: Deadline) -> None:
+    """Fetches what it needs of another chain. The dispatcher would do that too, but then load the whole dump again."""
+    while True:
+        try:
+            await api.dev.change_state(*operations)
+            return
+        except NotHere as missing:
+            if deadline.passed():
+                raise  # the dispatcher answers that the request has timed out
+            assert api.backend.chain.pinned is not None, "only its state raises NotHere"
+            await api.backend.chain.pinned.fetch(missing)
+
+
+def _read(dump: bytes, forked: bool) -> tuple[list[Operation], list[KeptBlock], str, list[str]]:
     """The changes of the state, the blocks, why there are none if they cannot be used, and the flags that are set."""
     try:
         text = dump
@@ -110,7 +130,7 @@ def _read(dump: bytes) -> tuple[list[Operation], list[KeptBlock], str, list[str]
             raise refused(f"the dump is larger than {DUMP_BYTES_MAX} bytes")
         document = fields(orjson.loads(text), "dump")
         accounts = fields(document.get("accounts"), "accounts")
-        operations = [operation for name, account in accounts.items() for operation in _writes(name, account)]
+        operations = [operation for name, account in accounts.items() for operation in _writes(name, account, forked)]
     except (OSError, EOFError, zlib.error, orjson.JSONDecodeError, ParameterError) as error:
         raise refused(f"this is no dump of anvil_dumpState: {error}") from None
     flags = [name for name in ("continues", "more_parts") if document.get(name) is True]
@@ -134,12 +154,14 @@ def _portions(blocks: Sequence[KeptBlock]) -> Iterator[tuple[KeptBlock, ...]]:
     yield tuple(some)
 
 
-def _writes(name: str, value: object) -> Iterator[Operation]:
+def _writes(name: str, value: object, forked: bool) -> Iterator[Operation]:
     account, target = fields(value, name), address(name)
+    if forked and target == PIN:  # dumps of earlier versions have it, and it would change the pinned block
+        return
     yield SetNonce(target, amount(account.get("nonce", 0)))
     yield SetBalance(target, amount(account.get("balance", 0)))
     code = data(account.get("code") or "0x")
-    if code:
+    if code or (forked and "code" in account):  # a user may have removed the code that the other chain has
         yield SetCode(target, code)
     for slot, word in fields(account.get("storage") or {}, "storage").items():
         yield SetStorage(target, amount(slot), amount(word))

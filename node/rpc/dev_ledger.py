@@ -20,6 +20,7 @@ from evmesh.node.rpc.dev_console import NAME
 from evmesh.node.rpc.dev_transactions import INCLUDED_WITHIN_MS, DevTransactions
 from evmesh.node.rpc.errors import invalid_params, refused
 from evmesh.node.runtime.runtime import Runtime
+from evmesh.node.state.pinned import NotHere
 from evmesh.node.txpool.pool import TxPool
 from evmesh.node.types.decisions import (
     BLOCKS_MAX,
@@ -84,11 +85,17 @@ class LedgerDesk(DevTransactions):
     def _read_first(self, operations: tuple[Operation, ...]) -> None:
         """Read what the nodes must read to carry the order out. Raises NotHere: who asked waits, not consensus."""
         view = self._chain.view_of(self._ledger.position.root)
+        missing: list[NotHere] = []
         for operation in operations:
-            if isinstance(operation, SetStorage):
-                view.slot(operation.address, operation.slot)
-            elif isinstance(operation, SetBalance | SetNonce | SetCode):
-                view.account(operation.address)
+            try:
+                if isinstance(operation, SetStorage):
+                    view.slot(operation.address, operation.slot)
+                elif isinstance(operation, SetBalance | SetNonce | SetCode):
+                    view.account(operation.address)
+            except NotHere as fact:
+                missing.append(fact)
+        if missing:
+            raise NotHere.together(missing)
 
     async def mine(self, blocks: int, step: int) -> None:
         """Make blocks. With ``step`` the chain's clock moves on by so many seconds before each."""

@@ -19,6 +19,7 @@ from evmesh.node.rpc.dumped_blocks import block_entry, transaction_entries
 from evmesh.node.rpc.errors import refused
 from evmesh.node.rpc.methods import Json
 from evmesh.node.state.account import decode_account
+from evmesh.node.state.pinned import PIN, REST_KEY
 from evmesh.node.state.view import StateView, account_key, slot_key
 from evmesh.node.trie.trie import Trie
 from evmesh.node.types.blocks import Header
@@ -128,20 +129,26 @@ def _items(entries: Iterable[Json]) -> Iterator[bytes]:
 
 
 def _accounts(chain: Chain, view: StateView) -> Iterator[bytes]:
-    """The JSON text between the braces of ``accounts``. Slot by slot, because one contract can have millions."""
+    """The JSON text between the braces of ``accounts``. Slot by slot, because one contract can have millions.
+
+    On another chain's state these are the changes, without PIN and REST_KEY, which only link them to that state.
+    """
     nodes = chain.nodes_of(view.root)
     genesis_addresses = {account_key(account): account for account in chain.genesis.alloc}
     genesis_slots = {slot_key(slot): slot for account in chain.genesis.alloc.values() for slot in account.storage}
 
     def storage(root: Hash32) -> Iterator[bytes]:
-        for index, (slot_hash, value) in enumerate(Trie(root, nodes).items()):
+        slots = ((key, value) for key, value in Trie(root, nodes).items() if key != REST_KEY)
+        for index, (slot_hash, value) in enumerate(slots):
             slot = genesis_slots.get(Hash32(slot_hash))
             if slot is None:
                 slot = int.from_bytes(chain.store.node(slot_hash) or b"", "big")
             word = rlp.as_int(rlp.decode(value), "storage value")
             yield (b"," if index else b"") + b'"0x%064x":"0x%064x"' % (slot, word)
 
-    for index, (key, encoded) in enumerate(Trie(view.root, nodes).items()):
+    pin = account_key(PIN) if chain.pinned is not None else None
+    accounts = ((key, encoded) for key, encoded in Trie(view.root, nodes).items() if key != pin)
+    for index, (key, encoded) in enumerate(accounts):
         address = genesis_addresses.get(Hash32(key)) or chain.store.node(key)
         if address is None or len(address) != 20:
             raise refused(f"the address of the account with key {to_data(key)} is not known")

@@ -14,6 +14,7 @@ state is read on top of the block that its own PIN has (``pin_of``).
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final, Literal, Protocol
 
 from evmesh.node.crypto.hashes import EMPTY_TRIE_ROOT
@@ -57,6 +58,11 @@ class NotHere(BaseException):
         super().__init__(", ".join(fact.hex() for fact in facts))
         self.facts = facts
         self.block = block
+
+    @staticmethod
+    def together(missing: Sequence[NotHere]) -> NotHere:
+        """All these facts of one pinned block, for one fetch."""
+        return NotHere(*dict.fromkeys(fact for one in missing for fact in one.facts), block=missing[0].block)
 
 
 class Pinned(Protocol):

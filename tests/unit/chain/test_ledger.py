@@ -256,37 +256,38 @@ async def test_a_lie_or_an_order_for_the_second_time_is_refused() -> None:
     assert read_content((await build(fresh)).transactions).orders == (ordered,)
 
 
-async def test_a_chain_starts_again_from_another_block_and_a_restart_knows_it() -> None:
+class Nothing:
+    """The facts of another chain without accounts."""
+
+    def get(self, key: bytes) -> bytes:
+        return b""
+
+    async def fetch(self, facts: tuple[bytes, ...]) -> None:
+        raise AssertionError("all is here")
+
+
+def forked_node(database: Database) -> Node:
+    """A node on the state of block 41 of another chain."""
     document = genesis_json(number="0x2a", parentHash="0x" + "02" * 32)
     document["config"]["evmesh"] = {"engine": "instant", "dev": True, "mining": "demand"}
     slots = {"0x0": "0x" + "01" * 32, "0x1": "0x" + "02" * 32, "0x2": "0x29"}
     document["alloc"]["0x" + PIN.hex()] = {"balance": "0x0", "nonce": 1, "storage": slots}
-    genesis = genesis_from_json(document)
+    node, pinned = Node.__new__(Node), PinnedFacts(Nothing(), Nothing())
+    node.database = database
+    node.chain = Chain(database, genesis_from_json(document), Interpreter(), inline_runtime(), quiet_log(), pinned)
+    node.ledger = Ledger(node.chain, inline_runtime())
+    return node
 
-    class Nothing:
-        """The other chain has no accounts."""
 
-        def get(self, key: bytes) -> bytes:
-            return b""
-
-        async def fetch(self, facts: tuple[bytes, ...]) -> None:
-            raise AssertionError("all is here")
-
-    def opened(database: Database) -> Node:
-        node = Node.__new__(Node)
-        node.database, facts = database, Nothing()
-        node.chain = Chain(database, genesis, Interpreter(), inline_runtime(), quiet_log(), PinnedFacts(facts, facts))
-        node.ledger = Ledger(node.chain, inline_runtime())
-        return node
-
-    nodes = [opened(MemoryDatabase()) for _ in range(2)]
+async def test_a_chain_starts_again_from_another_block_and_a_restart_knows_it() -> None:
+    nodes = [forked_node(MemoryDatabase()) for _ in range(2)]
     first = nodes[0].chain.head
     await order(nodes, Mine(3))
     start = Start(hash_of("state"), hash_of("block"), 7, 1_000, 9, ((address(0), 5),))
     assert decode_order(Ordered(bytes(16), Reset(start)).encode()).order == Reset(start)
     await order(nodes, Reset(start))
     await order(nodes, Mine(1))
-    for node in (*nodes, opened(nodes[1].database)):
+    for node in (*nodes, forked_node(nodes[1].database)):
         chain = node.chain
         assert (chain.first_number, chain.head.number, chain.head.hash) == (8, 9, nodes[0].chain.head.hash)
         block = chain.header_by_number(8)
@@ -297,6 +298,32 @@ async def test_a_chain_starts_again_from_another_block_and_a_restart_knows_it() 
         assert sender.nonce == 5
     await order(nodes, Reset())
     assert {node.chain.head.hash for node in nodes} == {first.hash}
-    foreign = Block(replace(first, parent_hash=hash_of("foreign"), state_root=hash_of("no state")), ())
-    await order(nodes, Keep((KeptBlock(foreign, ()),)))
-    assert await order(nodes, Adopt(foreign.hash)) == 0, "a forked network keeps no blocks without state"
+
+
+@pytest.mark.parametrize("other", [{"parent_hash": hash_of("foreign")}, {"number": 43}])
+async def test_kept_blocks_on_another_chains_state_must_follow_the_pinned_block(other: dict) -> None:
+    nodes = [forked_node(MemoryDatabase())]
+    first = Block(replace(nodes[0].chain.head, state_root=hash_of("no state"), **other), ())
+    second = Block(replace(first.header, parent_hash=first.hash, number=first.number + 1), ())
+    await order(nodes, Keep((KeptBlock(first, ()), KeptBlock(second, ()))))
+    assert [await order(nodes, Adopt(block.hash)) for block in (first, second)] == [0, 0]
+
+
+@pytest.mark.parametrize("entry", ["none", "address", "storage root"])
+async def test_kept_blocks_on_another_chains_state_have_no_state_but_the_head(entry: str) -> None:
+    nodes = [forked_node(MemoryDatabase()) for _ in range(2)]
+    chain, list_like = nodes[0].chain, Address(bytes.fromhex("c5ff3f" + "11" * 17))
+    await order(nodes, Write((SetBalance(list_like, 7),)))
+    storage_root = chain.view_at(chain.head).account(PIN).storage_root
+    root = {"none": hash_of("no state"), "address": account_key(list_like), "storage root": storage_root}[entry]
+    first = Block(replace(chain.head, state_root=root), ())
+    second = Block(replace(first.header, parent_hash=first.hash, number=43), ())
+    await order(nodes, Keep((KeptBlock(first, ()), KeptBlock(second, ()))))
+    assert await order(nodes, Adopt(second.hash)) == 1
+    assert not chain.has_state(first.header)
+    assert await order(nodes, Rollback(1)) == 0
+    nodes[1] = forked_node(nodes[1].database)
+    await order(nodes, Mine(1))
+    for node in nodes:
+        assert (node.chain.first_number, node.chain.head.number) == (42, 44)
+        assert node.chain.view_at(second.header).account(list_like).balance == 7
