@@ -10,6 +10,7 @@ from evmesh.node.execution.geth_words import geth_message
 from evmesh.node.execution.header import EXTRA_DATA_MAX
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.rpc.api import Api
+from evmesh.node.rpc.block_lookup import require_state
 from evmesh.node.rpc.errors import invalid_params, refused
 from evmesh.node.rpc.eth_calls import TimedMachine
 from evmesh.node.rpc.eth_transactions import decode_transaction
@@ -52,6 +53,7 @@ async def build(
     parent = chain.header_by_hash(parent_hash)
     if parent is None:
         raise refused("unknown parent")
+    require_state(chain, parent)
     if attributes.timestamp <= parent.timestamp:
         raise refused(f"invalid timestamp: {attributes.timestamp} <= {parent.timestamp}")
     if len(extra_data) > EXTRA_DATA_MAX:

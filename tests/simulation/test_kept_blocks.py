@@ -145,6 +145,11 @@ def test_a_kept_block_has_no_state_if_its_root_is_another_entry_of_the_database(
         assert not network.chain.has_state(older.header)
         with pytest.raises(Exception, match="the state of block 7 is not available"):
             network.rpc("n0", "eth_getBalance", ACCOUNT, "0x7")
+        zero = "0x" + "00" * 32
+        attributes = {"timestamp": hex(2**32), "prevRandao": zero, "suggestedFeeRecipient": ACCOUNT, "withdrawals": []}
+        attributes["parentBeaconBlockRoot"] = zero
+        with pytest.raises(Exception, match="the state of block 7 is not available"):
+            network.rpc("n0", "testing_buildBlockV1", "0x" + older.hash.hex(), attributes, [])
         network.order(Rollback(1), Mine())
         assert network.heights == {9}
         assert network.rpc("n0", "eth_getTransactionCount", ACCOUNT, "0x8") == "0x1"
