@@ -27,6 +27,8 @@ T = TypeVar("T")
 Json = dict[str, Any]
 
 _REQUIRED: Final = inspect.Parameter.empty
+_BY_NAME: Final = {"anvil_reorg": ("depth", "tx_block_pairs")}
+"""The methods whose parameters can also come as an object, as alloy sends them, and the names in order."""
 
 
 @frozen
@@ -56,7 +58,9 @@ class Method:
         if params is None:
             params = []
         if not isinstance(params, list):
-            raise invalid_params("non-array args")
+            if not isinstance(params, dict) or self.name not in _BY_NAME:
+                raise invalid_params("non-array args")
+            params = [params.get(name) for name in _BY_NAME[self.name]]
         parameters = self.parameters
         if len(params) > len(parameters):
             raise invalid_params(f"too many arguments, want at most {len(parameters)}")
