@@ -12,7 +12,9 @@ from typing import Final
 import orjson
 
 from evmesh.node.chain.kept_blocks import has_a_place
+from evmesh.node.crypto.hashes import EMPTY_KECCAK
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
+from evmesh.node.primitives.scalars import Address
 from evmesh.node.rpc.api import Api
 from evmesh.node.rpc.dump_parts import Part, dump_parts
 from evmesh.node.rpc.dumped_blocks import read_blocks
@@ -20,7 +22,9 @@ from evmesh.node.rpc.errors import refused
 from evmesh.node.rpc.methods import Json, dev_method
 from evmesh.node.rpc.parameters import ParameterError, address, amount, data, fields
 from evmesh.node.rpc.work_lane import Deadline
-from evmesh.node.state.pinned import PIN, NotHere
+from evmesh.node.state.account import EMPTY_ACCOUNT
+from evmesh.node.state.pinned import PIN, NotHere, PinnedView
+from evmesh.node.state.view import StateView
 from evmesh.node.types.decisions import Adopt, Keep, KeptBlock
 from evmesh.node.types.invalid import InvalidTransaction
 from evmesh.node.types.operations import (
@@ -89,7 +93,7 @@ async def load_state(api: Api, dump: bytes) -> bool:
     """
     api.dev.check()
     chain = api.backend.chain
-    writes, blocks, problem, flags = await api.trace_lane.run(_read, dump, chain.pinned is not None)
+    writes, blocks, problem, flags = await api.trace_lane.run(_read, dump, chain.view_at(chain.head))
     if blocks and not has_a_place(chain, blocks[0].block.header):
         blocks, problem = [], "they follow another block of the other chain"
     if problem:
@@ -119,7 +123,7 @@ async def _write(api: Api, operations: Sequence[Operation], deadline: Deadline) 
             await api.backend.chain.pinned.fetch(missing)
 
 
-def _read(dump: bytes, forked: bool) -> tuple[list[Operation], list[KeptBlock], str, list[str]]:
+def _read(dump: bytes, before: StateView) -> tuple[list[Operation], list[KeptBlock], str, list[str]]:
     """The changes of the state, the blocks, why there are none if they cannot be used, and the flags that are set."""
     try:
         text = dump
@@ -130,7 +134,7 @@ def _read(dump: bytes, forked: bool) -> tuple[list[Operation], list[KeptBlock], 
             raise refused(f"the dump is larger than {DUMP_BYTES_MAX} bytes")
         document = fields(orjson.loads(text), "dump")
         accounts = fields(document.get("accounts"), "accounts")
-        operations = [operation for name, account in accounts.items() for operation in _writes(name, account, forked)]
+        operations = [operation for name, account in accounts.items() for operation in _writes(name, account, before)]
     except (OSError, EOFError, zlib.error, orjson.JSONDecodeError, ParameterError) as error:
         raise refused(f"this is no dump of anvil_dumpState: {error}") from None
     flags = [name for name in ("continues", "more_parts") if document.get(name) is True]
@@ -154,14 +158,19 @@ def _portions(blocks: Sequence[KeptBlock]) -> Iterator[tuple[KeptBlock, ...]]:
     yield tuple(some)
 
 
-def _writes(name: str, value: object, forked: bool) -> Iterator[Operation]:
+def _writes(name: str, value: object, before: StateView) -> Iterator[Operation]:
     account, target = fields(value, name), address(name)
-    if forked and target == PIN:  # dumps of earlier versions have it, and it would change the pinned block
-        return
+    if target == PIN and isinstance(before, PinnedView):
+        return  # dumps of earlier versions have it, and it would change the pinned block
     yield SetNonce(target, amount(account.get("nonce", 0)))
     yield SetBalance(target, amount(account.get("balance", 0)))
     code = data(account.get("code") or "0x")
-    if code or (forked and "code" in account):  # a user may have removed the code that the other chain has
+    if code or ("code" in account and _may_have_code(before, target)):
         yield SetCode(target, code)
     for slot, word in fields(account.get("storage") or {}, "storage").items():
         yield SetStorage(target, amount(slot), amount(word))
+
+
+def _may_have_code(state: StateView, target: Address) -> bool:
+    """Whether empty code must be written: that takes time for each account. Never waits for another chain's state."""
+    return isinstance(state, PinnedView) or (state.account(target) or EMPTY_ACCOUNT).code_hash != EMPTY_KECCAK

@@ -14,11 +14,11 @@ import orjson
 from evmesh.node.chain.chain import Chain
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
-from evmesh.node.primitives.scalars import U64_MAX, Hash32
+from evmesh.node.primitives.scalars import U64_MAX, Address, Hash32
 from evmesh.node.rpc.dumped_blocks import block_entry, transaction_entries
 from evmesh.node.rpc.errors import refused
 from evmesh.node.rpc.methods import Json
-from evmesh.node.state.account import decode_account
+from evmesh.node.state.account import EMPTY_ACCOUNT, Account, decode_account
 from evmesh.node.state.pinned import PIN, REST_KEY
 from evmesh.node.state.view import StateView, account_key, slot_key
 from evmesh.node.trie.trie import Trie
@@ -129,32 +129,43 @@ def _items(entries: Iterable[Json]) -> Iterator[bytes]:
 
 
 def _accounts(chain: Chain, view: StateView) -> Iterator[bytes]:
-    """The JSON text between the braces of ``accounts``. Slot by slot, because one contract can have millions.
-
-    On another chain's state these are the changes, without PIN and REST_KEY, which only link them to that state.
-    """
+    """The JSON text between the braces of ``accounts``. Slot by slot, because one contract can have millions."""
     nodes = chain.nodes_of(view.root)
-    genesis_addresses = {account_key(account): account for account in chain.genesis.alloc}
     genesis_slots = {slot_key(slot): slot for account in chain.genesis.alloc.values() for slot in account.storage}
 
-    def storage(root: Hash32) -> Iterator[bytes]:
-        slots = ((key, value) for key, value in Trie(root, nodes).items() if key != REST_KEY)
-        for index, (slot_hash, value) in enumerate(slots):
-            slot = genesis_slots.get(Hash32(slot_hash))
+    def slots(address: Address, root: Hash32) -> Iterator[tuple[int, int]]:
+        """Also those of the genesis block that are now zero, because a dump is loaded on top of that block."""
+        missing = dict.fromkeys(chain.genesis.alloc[address].storage if address in chain.genesis.alloc else ())
+        for key, value in Trie(root, nodes).items():
+            if key == REST_KEY:  # it only links the changes to another chain's state
+                continue
+            slot = genesis_slots.get(Hash32(key))
             if slot is None:
-                slot = int.from_bytes(chain.store.node(slot_hash) or b"", "big")
-            word = rlp.as_int(rlp.decode(value), "storage value")
-            yield (b"," if index else b"") + b'"0x%064x":"0x%064x"' % (slot, word)
+                slot = int.from_bytes(chain.store.node(key) or b"", "big")
+            missing.pop(slot, None)
+            yield slot, rlp.as_int(rlp.decode(value), "storage value")
+        yield from ((slot, 0) for slot in missing)
 
-    pin = account_key(PIN) if chain.pinned is not None else None
-    accounts = ((key, encoded) for key, encoded in Trie(view.root, nodes).items() if key != pin)
-    for index, (key, encoded) in enumerate(accounts):
-        address = genesis_addresses.get(Hash32(key)) or chain.store.node(key)
-        if address is None or len(address) != 20:
-            raise refused(f"the address of the account with key {to_data(key)} is not known")
-        account = decode_account(encoded)
+    for index, (address, account) in enumerate(_dumped_accounts(chain, Trie(view.root, nodes))):
         yield (b"," if index else b"") + orjson.dumps(to_data(address))
         yield b':{"nonce":%d,"balance":"0x%x",' % (account.nonce, account.balance)
         yield b'"code":%b,"storage":{' % orjson.dumps(to_data(view.code(account.code_hash)))
-        yield from storage(account.storage_root)
+        for position, entry in enumerate(slots(address, account.storage_root)):
+            yield (b"," if position else b"") + b'"0x%064x":"0x%064x"' % entry
         yield b"}}"
+
+
+def _dumped_accounts(chain: Chain, state: Trie) -> Iterator[tuple[Address, Account]]:
+    """The accounts of a state, and as empty ones those of the genesis block that are gone. Raises RpcError.
+
+    On another chain's state these are the changes, without PIN: the network that loads them has its own.
+    """
+    missing = {account_key(address): address for address in chain.genesis.alloc}
+    for key, encoded in state.items():
+        address = missing.pop(Hash32(key), None) or chain.store.node(key)
+        if address is None or len(address) != 20:
+            raise refused(f"the address of the account with key {to_data(key)} is not known")
+        if address != PIN or chain.pinned is None:
+            yield Address(address), decode_account(encoded)
+    if chain.pinned is None:  # there, an account without a leaf is as in the pinned block
+        yield from ((address, EMPTY_ACCOUNT) for address in missing.values())

@@ -29,3 +29,21 @@ def test_a_loaded_chain_keeps_its_gas_limit_unless_an_option_sets_it(shell, tmp_
         with anvil(shell, "--load-state", state, *words) as client:
             client.call("anvil_mine", 2)
             assert [int(client.block(number)["gasLimit"], 16) for number in (2, 3)] == [gas_limit] * 2
+
+
+def test_what_a_user_has_removed_from_the_first_state_stays_away_after_a_restart(shell, tmp_path):
+    path, zero = tmp_path / "genesis.json", "0x" + "00" * 32
+    path.write_text(json.dumps({"alloc": {OTHER: {"code": "0x00", "storage": {"0x1": "0x7", "0x2": "0x8"}}}}))
+    words = ("--init", path, "--state", tmp_path / "state.json")
+    with anvil(shell, *words) as client:
+        emptied = client.call("eth_accounts")[1]
+        client.call("anvil_setBalance", emptied, "0x0")
+        client.call("anvil_setCode", DEPLOYER, "0x")
+        client.call("anvil_setStorageAt", OTHER, "0x1", zero)
+    with anvil(shell, *words) as client:
+        slots = [int(client.call("eth_getStorageAt", OTHER, slot, "latest"), 16) for slot in ("0x1", "0x2")]
+        balance, code = (
+            client.call("eth_getBalance", emptied, "latest"),
+            client.call("eth_getCode", DEPLOYER, "latest"),
+        )
+        assert (slots, balance, code) == ([0, 8], "0x0", "0x")

@@ -211,20 +211,15 @@ async def test_when_blocks_come(dev: Any, rpc: Any) -> None:
     assert await dev.ask("anvil_getIntervalMining") is None
 
 
-async def test_a_reorg_with_parameters_by_name_as_alloy_sends_them(dev: Any, rpc: Any) -> None:
-    await dev.ask("anvil_mine", 4)
-    params = {"depth": 2, "tx_block_pairs": [[{"from": "0x" + rpc.SENDER.hex(), "to": OTHER}, 1]]}
-    answer = await dev.raw(json.dumps({"jsonrpc": "2.0", "id": 1, "method": "anvil_reorg", "params": params}))
-    assert answer == {"jsonrpc": "2.0", "id": 1, "result": None}
-    assert len((await latest(dev))["transactions"]) == 1
-
-
 async def test_undoing_blocks(dev: Any, rpc: Any) -> None:
     await dev.ask("anvil_mine", 4, 3)
     third = await dev.ask("eth_getBlockByNumber", "0x3", False)
     await dev.ask("anvil_reorg", 2, [[{"from": "0x" + rpc.SENDER.hex(), "to": OTHER}, 1]])
     assert (await dev.ask("eth_getBlockByNumber", "0x3", False))["hash"] != third["hash"]
     assert len((await latest(dev))["transactions"]) == 1
+    as_alloy_sends_it = {"method": "anvil_reorg", "params": {"depth": 1, "tx_block_pairs": []}}
+    assert (await dev.raw(json.dumps({"jsonrpc": "2.0", "id": 1} | as_alloy_sends_it)))["result"] is None
+    assert (await latest(dev))["transactions"] == []
     await dev.ask("anvil_rollback", 3)
     assert (await latest(dev))["number"] == "0x1"
     await dev.ask("anvil_setBalance", SOMEBODY, 1)
