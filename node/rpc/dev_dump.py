@@ -11,8 +11,10 @@ from typing import Final
 
 import orjson
 
+from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.kept_blocks import has_a_place
 from evmesh.node.crypto.hashes import EMPTY_KECCAK
+from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
 from evmesh.node.primitives.scalars import Address
 from evmesh.node.rpc.api import Api
@@ -93,7 +95,7 @@ async def load_state(api: Api, dump: bytes) -> bool:
     """
     api.dev.check()
     chain = api.backend.chain
-    writes, blocks, problem, flags = await api.trace_lane.run(_read, dump, chain.view_at(chain.head))
+    writes, blocks, problem, flags = await api.trace_lane.run(_read, dump, _before(chain))
     if blocks and not has_a_place(chain, blocks[0].block.header):
         blocks, problem = [], "they follow another block of the other chain"
     if problem:
@@ -123,7 +125,7 @@ async def _write(api: Api, operations: Sequence[Operation], deadline: Deadline) 
             await api.backend.chain.pinned.fetch(missing)
 
 
-def _read(dump: bytes, before: StateView) -> tuple[list[Operation], list[KeptBlock], str, list[str]]:
+def _read(dump: bytes, before: _Before) -> tuple[list[Operation], list[KeptBlock], str, list[str]]:
     """The changes of the state, the blocks, why there are none if they cannot be used, and the flags that are set."""
     try:
         text = dump
@@ -158,19 +160,41 @@ def _portions(blocks: Sequence[KeptBlock]) -> Iterator[tuple[KeptBlock, ...]]:
     yield tuple(some)
 
 
-def _writes(name: str, value: object, before: StateView) -> Iterator[Operation]:
+def _writes(name: str, value: object, before: _Before) -> Iterator[Operation]:
     account, target = fields(value, name), address(name)
-    if target == PIN and isinstance(before, PinnedView):
+    if target == PIN and before.is_forked:
         return  # dumps of earlier versions have it, and it would change the pinned block
     yield SetNonce(target, amount(account.get("nonce", 0)))
     yield SetBalance(target, amount(account.get("balance", 0)))
     code = data(account.get("code") or "0x")
-    if code or ("code" in account and _may_have_code(before, target)):
+    if code or ("code" in account and before.loses_code(target)):
         yield SetCode(target, code)
     for slot, word in fields(account.get("storage") or {}, "storage").items():
         yield SetStorage(target, amount(slot), amount(word))
 
 
-def _may_have_code(state: StateView, target: Address) -> bool:
-    """Whether empty code must be written: that takes time for each account. Never waits for another chain's state."""
-    return isinstance(state, PinnedView) or (state.account(target) or EMPTY_ACCOUNT).code_hash != EMPTY_KECCAK
+@frozen
+class _Before:
+    """What a dump is loaded on top of."""
+
+    state: StateView
+    system_contracts: frozenset[Address]
+    """Blocks call them. anvil saves them without code if it has forked a chain that lacks them."""
+
+    @property
+    def is_forked(self) -> bool:
+        """Whether it is another chain's state."""
+        return isinstance(self.state, PinnedView)
+
+    def loses_code(self, target: Address) -> bool:
+        """Whether to write the empty code of a dump's account. That takes time, and most accounts never had code."""
+        if target in self.system_contracts:
+            return False
+        return self.is_forked or (self.state.account(target) or EMPTY_ACCOUNT).code_hash != EMPTY_KECCAK
+
+
+def _before(chain: Chain) -> _Before:
+    specs = [activation.spec for activation in chain.schedule.activations]
+    called = [call.address for spec in specs for call in spec.system_calls]
+    called += [source.address for spec in specs for source in spec.requests]
+    return _Before(chain.view_at(chain.head), frozenset(called))

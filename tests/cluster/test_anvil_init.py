@@ -2,6 +2,7 @@
 
 import json
 
+from evmesh.network.genesis import predeployed
 from tests.cluster.anvil_command import DEPLOYER, OTHER, anvil
 
 TLOAD = {"data": "0x60005c"}
@@ -47,3 +48,14 @@ def test_what_a_user_has_removed_from_the_first_state_stays_away_after_a_restart
             client.call("eth_getCode", DEPLOYER, "latest"),
         )
         assert (slots, balance, code) == ([0, 8], "0x0", "0x")
+
+
+def test_a_state_of_a_chain_without_system_contracts_does_not_remove_their_code(shell, tmp_path):
+    """anvil saves the address of EIP-2935 without code if the chain that it has forked has none."""
+    called = [address for address in predeployed() if address.lower() != DEPLOYER]
+    state = tmp_path / "state.json"
+    state.write_text(json.dumps({"accounts": {address: {"nonce": 0, "code": "0x"} for address in called}}))
+    with anvil(shell, "--load-state", state, "--hardfork", "amsterdam+1h") as client:
+        assert [address for address in called if client.call("eth_getCode", address, "latest") == "0x"] == []
+        client.call("evm_mine")
+        assert client.block_number() == 1
