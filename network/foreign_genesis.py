@@ -117,7 +117,7 @@ class ForeignGenesis:
 def read_foreign(path: Path, needs_config: bool = True) -> ForeignGenesis:
     """Read a user's genesis file. The node checks its values later. Raises BadInput.
 
-    Without ``needs_config`` it is enough if the file has accounts.
+    ``needs_config`` False: also accept a file that has ``alloc`` but no ``config``.
     """
     document = read_json(path, GENESIS_BYTES_MAX, pairs=_no_account_twice)
     if isinstance(document, dict) and {"engine", "params"} <= document.keys():
@@ -324,13 +324,16 @@ def after_the_merge(genesis: ForeignGenesis, engine: str) -> ForeignGenesis:
 
 
 def header_warnings(document: Mapping[str, Any], manifest: Manifest) -> Iterator[str]:
-    """What will surprise the user. These are no errors: a network without blocks can still answer calls."""
+    """Name the settings that the file overrules, and the values that prevent blocks or transfers.
+
+    They are not errors, because a network without blocks can still answer calls.
+    """
+    defaults = Manifest()
     for name, key in HEADER_SETTINGS.items():
-        if name in manifest.given and number_of(document.get(key), getattr(Manifest(), name)) != getattr(
-            manifest, name
-        ):
+        in_file = number_of(document.get(key), getattr(defaults, name))
+        if name in manifest.given and in_file != getattr(manifest, name):
             yield f"the setting {name} has no effect; write {key} in the file"
-    gas_limit = number_of(document.get("gasLimit"), Manifest().gas_limit)
+    gas_limit = number_of(document.get("gasLimit"), defaults.gas_limit)
     if gas_limit < GAS_LIMIT_MIN:
         yield f"gasLimit is {gas_limit}, and no block is valid with less than {GAS_LIMIT_MIN}; raise it"
     elif gas_limit < GasSchedule().tx_base:

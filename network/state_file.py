@@ -29,8 +29,8 @@ PART_BYTES: Final = 2 * 2**20
 """The JSON text of one part. A larger block gets a part of its own, which is compressed like all others."""
 SLOTS_AT_ONCE: Final = 4096
 """The storage of a larger contract is spread over several parts."""
-FORKED_SHARE: Final = 16
-"""On another chain's state parts are so many times smaller, because the node fetches each slot's old value."""
+FORKED_DIVISOR: Final = 16
+"""A forked network gets smaller parts, because its node must fetch each slot's old value before the request ends."""
 NAMES_SHOWN: Final = 5
 _SLOT_0, _WORD_1 = (f"0x{number:064x}" for number in (0, 1))
 
@@ -80,16 +80,16 @@ def load(
 
     After each part, ``on_part`` gets the percentage that is loaded. ``forked``: the network has another chain's state.
     """
-    accounts, share = state["accounts"], FORKED_SHARE if forked else 1
+    accounts, divisor = state["accounts"], FORKED_DIVISOR if forked else 1
     if forked and to_data(PIN) in accounts:
         accounts = _without_false_slots(client, accounts, warn)
     blocks = _blocks(state, warn)
     if forked and blocks and (problem := _problem_on_fork(client, blocks[0]["blocks"][0]["header"])):
         warn(problem)
         blocks = []
-    pieces = (*_accounts(accounts, SLOTS_AT_ONCE // share), *blocks)
+    pieces = (*_accounts(accounts, SLOTS_AT_ONCE // divisor), *blocks)
     done = 0
-    for part in _parts(pieces, PART_BYTES // share):
+    for part in _parts(pieces, PART_BYTES // divisor):
         client.call("anvil_loadState", to_data(gzip.compress(json.dumps(part).encode(), compresslevel=6)))
         done += len(part["accounts"]) + len(part["blocks"])
         on_part(100 * done // max(1, len(pieces)))
@@ -121,12 +121,11 @@ def _problem_on_fork(client: NodeClient, first: Json) -> str:
     pinned = client.call("anvil_metadata")["forkedNetwork"]
     if first.get("parentHash") == pinned["forkBlockHash"]:
         return ""
-    before = number_of(first["number"], 0) - 1
-    is_earlier_or_later = 0 <= before != pinned["forkBlockNumber"]
-    return (
-        f"the state's blocks do not follow block {pinned['forkBlockNumber']} of the other chain, so only its accounts "
-        "are loaded" + (f"; to keep its blocks, add --fork-block-number {before}" if is_earlier_or_later else "")
-    )
+    number, saved_on = pinned["forkBlockNumber"], number_of(first["number"], 0) - 1
+    problem = f"the state's blocks do not follow block {number} of the other chain, so only its accounts are loaded"
+    if saved_on < 0 or saved_on == number:  # the file is from a different chain, so no option helps
+        return problem
+    return f"{problem}; to keep its blocks, add --fork-block-number {saved_on}"
 
 
 def _parts(pieces: Iterable[Json], part_bytes: int) -> Iterator[Json]:

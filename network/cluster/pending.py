@@ -110,13 +110,9 @@ def _reason_of_sender(client: NodeClient, transaction: Json, block: Json) -> str
         return f"It has nonce {nonce}, and {transaction['from']} has not used nonce {missing} yet."
     taken, balance = set(block["transactions"]), client.balance(sender)
     executable = client.call("txpool_contentFrom", transaction["from"])["pending"].values()
-    for earlier in sorted(executable, key=lambda one: _number(one, "nonce")):
-        earlier_nonce = _number(earlier, "nonce")
-        if (
-            earlier_nonce < nonce
-            and earlier["hash"] not in taken
-            and (reason := _unfit(client, earlier, block, balance))
-        ):
+    waiting = {_number(one, "nonce"): one for one in executable if one["hash"] not in taken}
+    for earlier_nonce, earlier in sorted(waiting.items()):
+        if earlier_nonce < nonce and (reason := _unfit(client, earlier, block, balance)):
             return f"It waits for {earlier['hash']}, which has its sender's nonce {earlier_nonce}. That one {reason}"
     reason = _unfit(client, transaction, block, balance)
     return reason and f"It {reason}"

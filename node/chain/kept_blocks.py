@@ -39,7 +39,10 @@ def problem_with(kept: KeptBlock) -> str:
 
 
 def has_a_place(chain: Chain, header: Header) -> bool:
-    """Whether a block has a known parent, or can be the first. On another chain's state that follows the pinned one."""
+    """Whether a block has a known parent, or can be the chain's first block.
+
+    On a forked network only a child of the pinned block can be the first. On other networks any block can.
+    """
     if chain.pinned is None or chain.header_by_hash(header.parent_hash) is not None:
         return True
     first = chain.header_by_number(chain.first_number)
@@ -47,7 +50,7 @@ def has_a_place(chain: Chain, header: Header) -> bool:
 
 
 def has_no_gaps(chain: Chain, head: Header) -> bool:
-    """Whether each stored block from ``head`` back to the canonical chain has a place, right after its parent."""
+    """Whether the stored blocks from ``head`` back to the canonical chain, or to a first block, are consecutive."""
     header = head
     while (parent := chain.header_by_hash(header.parent_hash)) is not None:
         if header.number != parent.number + 1:

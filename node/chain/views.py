@@ -88,7 +88,8 @@ class Views:
         """The other chain's block that the state after this block starts from: its facts and its number."""
         if self._pinned is None:
             return None
-        block_hash, number = pin_of(self.ground(header).root, self._nodes)  # a block of a dump has only that state
+        # not the header's root: this node does not have the state that a block from a dump names
+        block_hash, number = pin_of(self.ground(header).root, self._nodes)
         return self._pinned.of(block_hash), number
 
     def is_state(self, root: Hash32) -> bool:
@@ -149,7 +150,7 @@ class Views:
         is known, and all lower blocks have the hash 0.
         """
         first = self._store.first_header()
-        if self._pinned is not None:  # not by the parent's state, because a block of a dump has none
+        if self._pinned is not None:  # self.pin(parent) would fail for a block from a dump, which has no state
             return self._pinned.of(first.parent_hash).block_hash(number)
         if number >= first.number:
             raise CorruptDatabase(f"no canonical block {number} below block {parent.number}")

@@ -113,7 +113,10 @@ async def load_state(api: Api, dump: bytes) -> bool:
 
 
 async def _write(api: Api, operations: Sequence[Operation], deadline: Deadline) -> None:
-    """Fetches what it needs of another chain. The dispatcher would do that too, but then load the whole dump again."""
+    """Apply the operations, and fetch the old values that they need from the other chain.
+
+    The dispatcher could fetch them, but it would then load the whole dump again.
+    """
     while True:
         try:
             await api.dev.change_state(*operations)
@@ -187,7 +190,7 @@ class _Before:
         return isinstance(self.state, PinnedView)
 
     def loses_code(self, target: Address) -> bool:
-        """Whether to write the empty code of a dump's account. That takes time, and most accounts never had code."""
+        """Whether an account without code in the dump needs an operation that removes its code. Most never had any."""
         if target in self.system_contracts:
             return False
         return self.is_forked or (self.state.account(target) or EMPTY_ACCOUNT).code_hash != EMPTY_KECCAK
