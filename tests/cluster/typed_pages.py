@@ -60,6 +60,10 @@ class Step:
         return int(told[1]) if told else 0
 
 
+TWO_BRANCHES = Step("evmesh tree | grep '^├─ #'")
+"""A reorg needs a block on each side of the split. Proposers are drawn at random, so this can take many slots."""
+
+
 def steps_of(page):
     """What a reader of the page does, in order."""
     found = []
@@ -148,12 +152,18 @@ def follow(page, terminal, replaced=()):
             continue
         if STARTING.match(text):
             terminal.choose_ports()
-        deadline = time.monotonic() + patient(LOOKING_SECONDS)
-        while True:
-            code, said = terminal.type(text)
-            good = code == step.exit_code and (not step.answer or fits(step.answer, said))
-            if good or not LOOKING.match(text) or time.monotonic() > deadline:
-                break
-            time.sleep(1)
-        shown = "\n".join([f"$ {text}", *said, f"[exit code {code}]", "--- the page:", *step.answer])
-        assert good, shown
+        if text.startswith("evmesh heal") and any(line.startswith("reorg on") for line in step.answer):
+            _compare(TWO_BRANCHES, TWO_BRANCHES.text, terminal)
+        _compare(step, text, terminal)
+
+
+def _compare(step, text, terminal):
+    """Type the text, and raise AssertionError unless it answers as the step shows."""
+    deadline = time.monotonic() + patient(LOOKING_SECONDS)
+    while True:
+        code, said = terminal.type(text)
+        good = code == step.exit_code and (not step.answer or fits(step.answer, said))
+        if good or not LOOKING.match(text) or time.monotonic() > deadline:
+            break
+        time.sleep(1)
+    assert good, "\n".join([f"$ {text}", *said, f"[exit code {code}]", "--- the page:", *step.answer])
