@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import io
 import json
 import os
 import re
@@ -102,6 +103,8 @@ class Fuzz:
     def __init__(self, url: str, seed: int, session: aiohttp.ClientSession) -> None:
         self.url = url
         self.maker = Maker(seed)
+        self.wire_maker = Maker(seed)
+        """With one maker for both, the timing of the connections would decide which requests are made."""
         self.session = session
         self.outcomes: Counter[str] = Counter()
         self.wrong: list[str] = []
@@ -123,7 +126,7 @@ class Fuzz:
             self.sent += 1
             try:
                 async with asyncio.timeout(ANSWER_SECONDS_MAX):
-                    async with self.session.post(self.url, data=body) as response:
+                    async with self.session.post(self.url, data=io.BytesIO(body)) as response:
                         self.judge(body, asked, await response.read())
             except (TimeoutError, aiohttp.ClientError) as error:
                 self.wrong.append(f"{error!r}\n  request {body[:2_000]!r}")
@@ -158,7 +161,7 @@ class Fuzz:
         """Nearly HTTP, each on a connection of its own: an HTTP answer, or the connection's end."""
         host, port = self.url.removeprefix("http://").rsplit(":", 1)
         for _ in range(count):
-            raw = self.maker.wire()
+            raw = self.wire_maker.wire()
             self.sent += 1
             reader, writer = await asyncio.open_connection(host, int(port))
             try:

@@ -211,7 +211,8 @@ class Maker:
     def for_parameter(self, method: str, parameter: Any) -> Any:
         """A value that suits what reads it, by the reader's name."""
         if method.startswith("eth_getFilter") or method == "eth_uninstallFilter":
-            return self.one(*self.filters[-8:])
+            # the draw must not depend on how many answers have arrived
+            return self.filters[-1 - self.chance.randrange(8) % len(self.filters)]
         made = {
             "address": self.address,
             "hash32": lambda: self.hexadecimal(32),

@@ -39,6 +39,27 @@ def test_one_seed_is_one_run() -> None:
     assert [first.body() for _ in range(100)] == [second.body() for _ in range(100)]
 
 
+def test_the_moment_of_an_answer_does_not_change_later_requests() -> None:
+    early, late = Maker(3), Maker(3)
+    early.filters += ["0x2", "0x3", "0x4"]
+    for _ in range(1000):
+        early.body(), late.body()
+    assert early.chance.getstate() == late.chance.getstate()
+
+
+async def test_a_long_request_is_sent(devnet: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    """aiohttp warns of more than 1 MiB as plain bytes, and warnings fail a test."""
+    asked = {"jsonrpc": "2.0", "id": 1, "method": "eth_chainId"}
+    monkeypatch.setattr(Maker, "body", lambda self: (json.dumps(asked).encode() + b" " * 2**20, asked))
+    service = RpcService(devnet.backend, ServerConfig(port=0), Metrics())
+    await service.start()
+    async with aiohttp.ClientSession(headers={"Content-Type": "application/json"}) as session:
+        fuzz = Fuzz(service.url, 5, session)
+        await fuzz.over_http(1)
+    await service.stop()
+    assert (fuzz.wrong, fuzz.outcomes) == ([], {"result": 1})
+
+
 @pytest.mark.parametrize(
     "answer",
     [
