@@ -249,3 +249,9 @@ def require_state(chain: Chain, header: Header) -> None:
             f"historical state of block {header.number} is not available: this node keeps states from block "
             f"{chain.state_from} on"
         )
+
+
+def can_replay(chain: Chain, number: int) -> bool:
+    """Whether the node has the state before the canonical block at this height."""
+    parent = chain.header_by_number(number - 1) if number > chain.state_from else None
+    return parent is not None and chain.has_state(parent)

@@ -8,6 +8,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 from evmesh.node.chain.chain import Chain
@@ -23,6 +24,7 @@ from evmesh.node.primitives.hexadecimal import to_data, to_quantity
 from evmesh.node.primitives.scalars import Address
 from evmesh.node.rpc import encoding
 from evmesh.node.rpc.api import Api
+from evmesh.node.rpc.block_lookup import can_replay
 from evmesh.node.rpc.debug import make_replay, replayed, trace_deadline
 from evmesh.node.rpc.errors import invalid_params
 from evmesh.node.rpc.methods import Json, method
@@ -81,11 +83,7 @@ async def what_if(api: Api, fork: str, first: BlockNumber, last: BlockNumber = T
 
 def _first_with_state(chain: Chain, first: int, last: int) -> int:
     """The first of these blocks that comes after those of anvil_loadState, or the one after ``last``."""
-
-    def can_run(number: int) -> bool:
-        parent = chain.header_by_number(number - 1)
-        return parent is not None and chain.has_state(parent)
-
+    can_run = partial(can_replay, chain)
     return first if can_run(first) else first + bisect_left(range(first, last + 1), True, key=can_run)
 
 

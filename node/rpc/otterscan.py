@@ -2,20 +2,26 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Final, TypeVar
 
 from evmesh.node.chain.contents import Contents
+from evmesh.node.evm.addresses import create_address
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.rpc import encoding
 from evmesh.node.rpc.api import Api
-from evmesh.node.rpc.debug import find_transaction, traced_transaction
-from evmesh.node.rpc.errors import invalid_params
+from evmesh.node.rpc.block_lookup import can_replay
+from evmesh.node.rpc.debug import find_transaction, trace_deadline, traced_transaction
+from evmesh.node.rpc.errors import invalid_params, refused
 from evmesh.node.rpc.methods import Json, block_method, method
 from evmesh.node.rpc.parameters import Amount, BlockId, Tag
 from evmesh.node.rpc.trace import CALLS, depth_first, sender_and_receiver, trace_block
 from evmesh.node.state.account import EMPTY_ACCOUNT
+from evmesh.node.state.view import StateView
+from evmesh.node.types.transactions import Transaction
 
 T = TypeVar("T")
 
@@ -35,6 +41,10 @@ def get_api_level(api: Api) -> int:
 def has_code(api: Api, address: Address, block: BlockId = Tag.LATEST) -> bool:
     """Whether the account is a contract."""
     _, view = api.blocks.state(block)
+    return _is_contract(address, view)
+
+
+def _is_contract(address: Address, view: StateView) -> bool:
     account = view.account(address)
     return account is not None and bool(view.code(account.code_hash))
 
@@ -137,7 +147,6 @@ async def _search(api: Api, account: Address, numbers: range, size: int, newest_
     """Search whole blocks until there are ``size`` transactions of the account."""
     if not 0 < size <= PAGE_MAX:
         raise invalid_params(f"invalid argument 2: 1 to {PAGE_MAX} transactions a page")
-    text = to_data(account)
     found: list[tuple[Json, Json]] = []
     complete = len(numbers) <= BLOCKS_SEARCHED_MAX
     for number in numbers[:BLOCKS_SEARCHED_MAX]:
@@ -147,9 +156,7 @@ async def _search(api: Api, account: Address, numbers: range, size: int, newest_
         header = api.backend.chain.header_by_number(number)
         if header is None or not header.gas_used:
             continue
-        traces = await trace_block(api, number) or []
-        concerned = {trace["transactionPosition"]: None for trace in traces if text in sender_and_receiver(trace)}
-        chosen = sorted(concerned, reverse=True)
+        chosen = sorted(await _involving(api, account, number), reverse=True)
         block, receipts = Contents(api.blocks.mined(number)), await api.blocks.receipts(header, chosen)
         for index, receipt in zip(chosen, receipts or (), strict=False):
             transaction = encoding.mined_transaction(block, index)
@@ -163,12 +170,36 @@ async def _search(api: Api, account: Address, numbers: range, size: int, newest_
     return {"txs": [pair[0] for pair in found], "receipts": [pair[1] for pair in found], "complete": complete}
 
 
+async def _involving(api: Api, account: Address, number: int) -> Iterable[int]:
+    """The indexes of a block's transactions that involve the account. Inner calls count if the block can be traced."""
+
+    def by_sender_and_receiver() -> list[int]:
+        block = api.backend.chain.block_by_number(number)
+        transactions = block.transactions if block else ()
+        return [index for index, tx in enumerate(transactions) if account in (tx.sender, _receiver(tx))]
+
+    if not can_replay(api.backend.chain, number):
+        return await api.trace_lane.run(by_sender_and_receiver)
+    text, traces = to_data(account), await trace_block(api, number) or []
+    return {trace["transactionPosition"]: None for trace in traces if text in sender_and_receiver(trace)}
+
+
+def _receiver(tx: Transaction) -> Address:
+    return tx.to or create_address(tx.sender, tx.nonce)
+
+
+def _lowest_searched(api: Api) -> int:
+    """The chain's first block only has transactions if it is from a dump."""
+    first = api.blocks.header_of_tag(Tag.EARLIEST)
+    return first.number if first.gas_used else first.number + 1
+
+
 @method("ots_searchTransactionsBefore")
 async def search_before(api: Api, account: Address, number: Amount, size: Amount) -> Json:
     """Transactions that involve an account, backwards from the block before ``number``; 0: from the head."""
     head = api.backend.chain.head.number
     start = min(number - 1, head) if number else head
-    result = await _search(api, account, range(start, api.backend.chain.first_number, -1), size, newest_first=True)
+    result = await _search(api, account, range(start, _lowest_searched(api) - 1, -1), size, newest_first=True)
     complete = result.pop("complete")
     return result | {"firstPage": start >= head, "lastPage": complete}
 
@@ -176,8 +207,7 @@ async def search_before(api: Api, account: Address, number: Amount, size: Amount
 @method("ots_searchTransactionsAfter")
 async def search_after(api: Api, account: Address, number: Amount, size: Amount) -> Json:
     """Transactions that involve an account, forwards from the block after ``number``, newest first."""
-    chain = api.backend.chain
-    numbers = range(max(number, chain.first_number) + 1, chain.head.number + 1)
+    numbers = range(max(number + 1, _lowest_searched(api)), api.backend.chain.head.number + 1)
     result = await _search(api, account, numbers, size, newest_first=False)
     complete = result.pop("complete")
     return result | {"firstPage": complete, "lastPage": not number}
@@ -186,35 +216,60 @@ async def search_after(api: Api, account: Address, number: Amount, size: Amount)
 @method("ots_getTransactionBySenderAndNonce")
 async def get_transaction_by_sender_and_nonce(api: Api, sender: Address, nonce: Amount) -> str | None:
     """The hash of the mined transaction with this nonce; null if there is none."""
-    chain = api.backend.chain
-    low, high = chain.state_from, chain.head.number
-    if _nonce(api, sender, high) <= nonce:
-        return None
-    while low < high:  # the first block after which the nonce is used
-        middle = (low + high) // 2
-        low, high = (low, middle) if _nonce(api, sender, middle) > nonce else (middle + 1, high)
-    for tx in api.blocks.mined(low).transactions:
-        if tx.nonce == nonce and tx.sender == sender:
-            return to_data(tx.hash)
-    return None
-
-
-def _nonce(api: Api, account: Address, number: int) -> int:
-    _, view = api.blocks.state(number)
-    return (view.account(account) or EMPTY_ACCOUNT).nonce
+    number = _first_state(api, lambda view: (view.account(sender) or EMPTY_ACCOUNT).nonce > nonce)
+    found = None if number is None else await _cause(api, number, lambda tx: tx.nonce == nonce and tx.sender == sender)
+    return None if found is None else to_data(found.hash)
 
 
 @method("ots_getContractCreator")
 async def get_contract_creator(api: Api, address: Address) -> Json | None:
     """The transaction that created a contract, and its sender; null if there is none."""
-    chain = api.backend.chain
-    low, high = chain.state_from, chain.head.number
-    if not has_code(api, address, high):
+    number = _first_state(api, partial(_is_contract, address))
+    if number is None:
         return None
-    while low < high:
-        middle = (low + high) // 2
-        low, high = (low, middle) if has_code(api, address, middle) else (middle + 1, high)
-    for trace in (await trace_block(api, low)) or []:
+    if not can_replay(api.backend.chain, number):
+        found = await _cause(api, number, lambda tx: tx.to is None and _receiver(tx) == address)
+        return None if found is None else {"hash": to_data(found.hash), "creator": to_data(found.sender)}
+    for trace in (await trace_block(api, number)) or []:
         if trace["type"] == "create" and (trace.get("result") or {}).get("address") == to_data(address):
             return {"hash": trace["transactionHash"], "creator": trace["action"]["from"]}
     return None
+
+
+def _first_state(api: Api, holds: Callable[[StateView], bool]) -> int | None:
+    """The first block that has a state for which ``holds`` is true. None if it is false at the head."""
+    chain = api.backend.chain
+
+    def holds_after(number: int) -> bool:
+        header = chain.header_by_number(number)
+        return header is not None and chain.has_state(header) and holds(chain.view_at(header))
+
+    low, high = chain.state_from, chain.head.number
+    return low + bisect_left(range(low, high), True, key=holds_after) if holds_after(high) else None
+
+
+async def _cause(api: Api, number: int, is_wanted: Callable[[Transaction], bool]) -> Transaction | None:
+    """The transaction that caused a change which the state of block ``number`` is the first to show. Raises RpcError.
+
+    If the state before that block is missing, the transaction can be in any earlier block.
+    """
+    chain = api.backend.chain
+    lowest = number if can_replay(chain, number) else max(chain.first_number, chain.blocks_from)
+    numbers = range(number, lowest - 1, -1)
+    searched, deadline = numbers[:BLOCKS_SEARCHED_MAX], trace_deadline(api)
+
+    def search() -> Transaction | None:
+        for header in map(chain.header_by_number, searched):
+            deadline.check()
+            block = chain.block_by_hash(header.hash) if header is not None and header.gas_used else None
+            for tx in filter(is_wanted, block.transactions if block else ()):
+                return tx
+        return None
+
+    found = await api.trace_lane.run(search)
+    if found is None and searched != numbers:
+        raise refused(
+            f"the transaction is not in blocks {searched[-1]} to {number}, and this node has no states to search "
+            "earlier ones"
+        )
+    return found
