@@ -5,7 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import Final, TypeVar
+from typing import Annotated, Final, TypeVar
 
 from evmesh.node.chain.contents import Contents
 from evmesh.node.evm.addresses import create_address
@@ -17,7 +17,7 @@ from evmesh.node.rpc.block_lookup import can_replay
 from evmesh.node.rpc.debug import find_transaction, trace_deadline, traced_transaction
 from evmesh.node.rpc.errors import invalid_params, refused
 from evmesh.node.rpc.methods import Json, block_method, method
-from evmesh.node.rpc.parameters import Amount, BlockId, Tag
+from evmesh.node.rpc.parameters import Amount, BlockId, Tag, amount_or_tag
 from evmesh.node.rpc.trace import CALLS, depth_first, sender_and_receiver, trace_block
 from evmesh.node.state.account import EMPTY_ACCOUNT
 from evmesh.node.state.view import StateView
@@ -113,9 +113,9 @@ def _described(block: Contents) -> Json:
 
 
 @block_method("ots_getBlockDetails", "ots_getBlockDetailsByHash")
-async def get_block_details(api: Api, block: Amount | None = None) -> Json:
+async def get_block_details(api: Api, block: Annotated[Tag | int, amount_or_tag] = Tag.LATEST) -> Json:
     """A block without its transactions, but with their total fees."""
-    found = api.blocks.mined(Tag.LATEST if block is None else block)
+    found = api.blocks.mined(block)
     fees = await api.blocks.from_receipts(found.header, _total_fees) or 0
     return {
         "block": _described(Contents(found)),

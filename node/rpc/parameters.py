@@ -180,6 +180,11 @@ def block_number(value: object) -> BlockNumber:
 BlockNumber: TypeAlias = Annotated[Tag | int, block_number]
 
 
+def amount_or_tag(value: object) -> BlockNumber:
+    """As ``block_number``, but the number can also be decimal or a JSON integer, as Otterscan sends it."""
+    return _TAGS[value] if isinstance(value, str) and value in _TAGS else amount(value)
+
+
 def block_id(value: object) -> BlockId:
     """A tag, a number, a hash, or an EIP-1898 object {blockNumber} or {blockHash, requireCanonical}."""
     if isinstance(value, dict):

@@ -42,6 +42,7 @@ _TYPE_NAMES: Final = {
     "quantity64": "quantity",
     "quantity": "quantity",
     "amount": "number",
+    "amount_or_tag": "block number",
     "data": "data",
     "text": "text",
     "block_number": "block number",

@@ -50,3 +50,9 @@ async def test_the_fees_of_a_block_need_one_receipt_at_a_time(devnet: Any) -> No
     response, peak = await response_and_peak(devnet, "ots_getBlockDetails")
     assert int(response["result"]["totalFees"], 16) > 0
     assert peak < JSON_BYTES
+
+
+async def test_the_details_of_a_block_are_found_by_tag_and_by_number(devnet):
+    await devnet.mine()
+    for block, number in (("earliest", "0x0"), ("latest", "0x1"), (0, "0x0"), ("0x1", "0x1"), (None, "0x1")):
+        assert (await devnet.ask("ots_getBlockDetails", block))["block"]["number"] == number
