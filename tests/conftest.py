@@ -17,7 +17,9 @@ from evmesh.network.patience import patient
 from tests import campaign_budget, patience
 
 # a machine that does other things, too, makes an example slow, not wrong
-settings.register_profile("evmesh", deadline=None, suppress_health_check=[HealthCheck.too_slow])
+settings.register_profile("explore", deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize=False)
+# with the same examples in each run, a failure comes from the change that is tested
+settings.register_profile("evmesh", settings.get_profile("explore"), derandomize=True)
 settings.load_profile("evmesh")
 
 UNCOUNTED = ("differential", "property", "simulation", "vectors")

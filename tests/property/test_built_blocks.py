@@ -83,7 +83,7 @@ def supply(world: World) -> int:
     return sum(decode_account(leaf).balance for _, leaf in Trie(world.head.state_root, world.nodes.get).items())
 
 
-@settings(max_examples=60, deadline=None, derandomize=True)
+@settings(max_examples=60, deadline=None)
 @given(st.lists(transactions(), min_size=1, max_size=3), st.integers(0, 2), st.sampled_from([2, 100]))
 def test_built_blocks_are_accepted_and_keep_the_supply(
     batches: list[list[Transaction]], paid_out_gwei: int, room: int

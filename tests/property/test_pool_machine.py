@@ -139,4 +139,4 @@ class PoolMachine(RuleBasedStateMachine):
 
 
 TestPoolMachine = PoolMachine.TestCase
-TestPoolMachine.settings = settings(max_examples=60, stateful_step_count=25, deadline=None, derandomize=True)
+TestPoolMachine.settings = settings(max_examples=60, stateful_step_count=25, deadline=None)

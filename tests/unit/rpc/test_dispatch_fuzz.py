@@ -119,7 +119,7 @@ def answer(node: tuple[asyncio.AbstractEventLoop, Any], body: bytes) -> Any:
     return orjson.loads(raw) if raw else None
 
 
-BOUNDED: Final = settings(max_examples=150, deadline=None, suppress_health_check=list(HealthCheck), derandomize=True)
+BOUNDED: Final = settings(max_examples=150, deadline=None, suppress_health_check=list(HealthCheck))
 
 
 @BOUNDED
