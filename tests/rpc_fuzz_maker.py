@@ -211,7 +211,7 @@ class Maker:
     def for_parameter(self, method: str, parameter: Any) -> Any:
         """A value that suits what reads it, by the reader's name."""
         if method.startswith("eth_getFilter") or method == "eth_uninstallFilter":
-            # the draw must not depend on how many answers have arrived
+            # one of the last eight; choice() would use more or fewer random bits as answers arrive
             return self.filters[-1 - self.chance.randrange(8) % len(self.filters)]
         made = {
             "address": self.address,

@@ -157,6 +157,8 @@ async def _search(api: Api, account: Address, numbers: range, size: int, newest_
         if header is None or not header.gas_used:
             continue
         chosen = sorted(await _involving(api, account, number), reverse=True)
+        if not chosen:
+            continue
         block, receipts = Contents(api.blocks.mined(number)), await api.blocks.receipts(header, chosen)
         for index, receipt in zip(chosen, receipts or (), strict=False):
             transaction = encoding.mined_transaction(block, index)
@@ -189,7 +191,7 @@ def _receiver(tx: Transaction) -> Address:
 
 
 def _lowest_searched(api: Api) -> int:
-    """The chain's first block only has transactions if it is from a dump."""
+    """The lowest block that can have transactions. A genesis block has none, but the first block of a dump can."""
     first = api.blocks.header_of_tag(Tag.EARLIEST)
     return first.number if first.gas_used else first.number + 1
 
@@ -217,7 +219,9 @@ async def search_after(api: Api, account: Address, number: Amount, size: Amount)
 async def get_transaction_by_sender_and_nonce(api: Api, sender: Address, nonce: Amount) -> str | None:
     """The hash of the mined transaction with this nonce; null if there is none."""
     number = _first_state(api, lambda view: (view.account(sender) or EMPTY_ACCOUNT).nonce > nonce)
-    found = None if number is None else await _cause(api, number, lambda tx: tx.nonce == nonce and tx.sender == sender)
+    if number is None:
+        return None
+    found = await _search_back(api, number, lambda tx: tx.nonce == nonce and tx.sender == sender)
     return None if found is None else to_data(found.hash)
 
 
@@ -228,7 +232,7 @@ async def get_contract_creator(api: Api, address: Address) -> Json | None:
     if number is None:
         return None
     if not can_replay(api.backend.chain, number):
-        found = await _cause(api, number, lambda tx: tx.to is None and _receiver(tx) == address)
+        found = await _search_back(api, number, lambda tx: tx.to is None and _receiver(tx) == address)
         return None if found is None else {"hash": to_data(found.hash), "creator": to_data(found.sender)}
     for trace in (await trace_block(api, number)) or []:
         if trace["type"] == "create" and (trace.get("result") or {}).get("address") == to_data(address):
@@ -237,7 +241,7 @@ async def get_contract_creator(api: Api, address: Address) -> Json | None:
 
 
 def _first_state(api: Api, holds: Callable[[StateView], bool]) -> int | None:
-    """The first block that has a state for which ``holds`` is true. None if it is false at the head."""
+    """The number of the first block whose state is here and meets the condition. None if the head's does not."""
     chain = api.backend.chain
 
     def holds_after(number: int) -> bool:
@@ -248,10 +252,10 @@ def _first_state(api: Api, holds: Callable[[StateView], bool]) -> int | None:
     return low + bisect_left(range(low, high), True, key=holds_after) if holds_after(high) else None
 
 
-async def _cause(api: Api, number: int, is_wanted: Callable[[Transaction], bool]) -> Transaction | None:
-    """The transaction that caused a change which the state of block ``number`` is the first to show. Raises RpcError.
+async def _search_back(api: Api, number: int, is_wanted: Callable[[Transaction], bool]) -> Transaction | None:
+    """Find the transaction that changed the state at block ``number``. Raises RpcError.
 
-    If the state before that block is missing, the transaction can be in any earlier block.
+    If the node lacks the state before that block, the change may be older, so it searches earlier blocks, too.
     """
     chain = api.backend.chain
     lowest = number if can_replay(chain, number) else max(chain.first_number, chain.blocks_from)
