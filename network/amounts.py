@@ -1,9 +1,8 @@
-"""Amounts as users write them: ``1eth``, ``0.5 ether``, ``20gwei``, ``7`` (wei)."""
+"""Amounts and durations as users write them: ``1eth``, ``0.5 ether``, ``20gwei``, ``7`` (wei), ``2min``."""
 
 from __future__ import annotations
 
 import re
-from decimal import Decimal
 from typing import Final
 
 from evmesh.network.failures import BadInput
@@ -13,6 +12,14 @@ _UNITS: Final = {"wei": 1, "gwei": GWEI, "nano": GWEI, "nanoether": GWEI, "eth":
 _AMOUNT: Final = re.compile(r"([0-9][0-9_]*)(?:\.([0-9]+))?(?:e([+-]?[0-9]{1,3}))?\s*([a-z]*)")
 _PREFIXED: Final = re.compile(r"0x[0-9a-f]+|0o[0-7]+|0b[01]+")
 _AMOUNT_LENGTH_MAX: Final = 120
+TIME_UNITS_MS: Final = {
+    "ms": 1,
+    **dict.fromkeys(("s", "sec", "secs", "second", "seconds"), 1000),
+    **dict.fromkeys(("m", "min", "mins", "minute", "minutes"), 60_000),
+    **dict.fromkeys(("h", "hour", "hours"), 3_600_000),
+    **dict.fromkeys(("d", "day", "days"), 86_400_000),
+}
+"""The units of all durations that users write, in milliseconds."""
 
 
 def parse_amount(text: str) -> int:
@@ -78,9 +85,8 @@ def format_ether(wei: int, decimals: int | None = None) -> str:
 
 
 def parse_seconds(text: str) -> int:
-    """Parse ``1``, ``0.5``, ``2s`` or ``250ms`` to milliseconds. Raises BadInput."""
-    found = re.fullmatch(r"([0-9]{1,9}(?:\.[0-9]{1,6})?)\s*(ms|s)?", text.strip().lower())
-    if found is None:
-        raise BadInput(f"{text!r} is not a duration", "write seconds, like 1 or 0.5, or 250ms")
-    milliseconds = Decimal(found[1]) * (1 if found[2] == "ms" else 1000)
-    return int(milliseconds)
+    """Parse a duration to milliseconds. A number without a unit is in seconds. Raises BadInput."""
+    found = re.fullmatch(r"([0-9]{1,12}(?:\.[0-9]{1,6})?)\s*([a-z]*)", text.strip().lower())
+    if found is None or found[2] not in ("", *TIME_UNITS_MS):
+        raise BadInput(f"{text!r} is not a duration", "write it like 30, 1.5s or 2min")
+    return round(float(found[1]) * TIME_UNITS_MS[found[2] or "s"])

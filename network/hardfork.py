@@ -9,20 +9,14 @@ import re
 from datetime import UTC, datetime
 from typing import Any, Final
 
+from evmesh.network.amounts import parse_seconds
 from evmesh.network.failures import BadInput
 from evmesh.node.forks.names import KNOWN, fork_named
 from evmesh.node.forks.schedule import TIMED_FORKS
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.types.engines import ENGINES
 
-_UNITS: Final = {
-    **dict.fromkeys(("", "s", "sec", "secs", "second", "seconds"), 1),
-    **dict.fromkeys(("m", "min", "mins", "minute", "minutes"), 60),
-    **dict.fromkeys(("h", "hour", "hours"), 3600),
-    **dict.fromkeys(("d", "day", "days"), 86_400),
-}
 _FORM: Final = re.compile(r"([^@+]*)(?:([@+])(.*))?", re.DOTALL)
-_AFTER: Final = re.compile(r"(\d{1,12}(?:\.\d{1,6})?)\s*([a-z]*)")
 _EXAMPLE: Final = "write it like amsterdam, amsterdam+60s or amsterdam@2027-01-26"
 _YEAR_2001: Final = 10**9
 _YEAR_5138: Final = 10**11
@@ -81,10 +75,10 @@ def parse_hardfork(text: str, engine: str) -> Hardfork:
 
 
 def _after(text: str) -> int:
-    match = _AFTER.fullmatch(text.lower())
-    if match is None or match[2] not in _UNITS:
-        raise BadInput(f"{text[:40]!r} is not a time after the start", _EXAMPLE)
-    return round(float(match[1]) * _UNITS[match[2]])
+    try:
+        return round(parse_seconds(text) / 1000)
+    except BadInput:
+        raise BadInput(f"{text[:40]!r} is not a time after the start", _EXAMPLE) from None
 
 
 def _time(text: str) -> int:

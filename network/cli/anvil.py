@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import click
 
-from evmesh.network.cli.group import Number, json_option
+from evmesh.network.cli.group import Seconds, json_option
 from evmesh.network.cli.output import Output
 from evmesh.network.cli.setting_options import artifacts_option
 from evmesh.network.cluster.warm_server import WarmServer
@@ -76,7 +76,7 @@ Examples:
 @click.option("--balance", help="Of each account, in ether (default 10000).")
 @click.option("-m", "--mnemonic", help="The BIP-39 mnemonic of the accounts.")
 @click.option("--derivation-path", help="Path of the accounts (default m/44'/60'/0'/0/).")
-@click.option("-b", "--block-time", "--blockTime", type=float, help="Seconds between blocks (default: on demand).")
+@click.option("-b", "--block-time", "--blockTime", type=Seconds(), help="Seconds between blocks (default: on demand).")
 @click.option("--no-mining", "--no-mine", is_flag=True, help="Only make blocks on evm_mine.")
 @click.option("--chain-id", "--chain", metavar="ID", help="A number, or mainnet, sepolia, hoodi (default 31337).")
 @click.option("--gas-limit", "--block-gas-limit", type=int, help="Gas of a block (default 30000000).")
@@ -108,7 +108,7 @@ Examples:
     "--mnemonic-random", type=int, is_flag=False, flag_value=12, metavar="[WORDS]", help="New accounts (default 12)."
 )
 @click.option("--config-out", type=click.Path(path_type=Path), help="Write accounts and fees to this file, as JSON.")
-@click.option("-s", "--state-interval", type=Number(min=0), help="Also save the state every so many seconds.")
+@click.option("-s", "--state-interval", type=Seconds(min=0), help="Also save the state every so many seconds.")
 @click.option("--disable-console-log", "--no-console-log", is_flag=True, help="Do not print what contracts say.")
 @click.option("--disable-default-create2-deployer", "--no-create2", "no_create2", is_flag=True, help="Remove its code.")
 @click.option(

@@ -7,7 +7,7 @@ import time
 import click
 
 from evmesh.network.cli.completing import node_names
-from evmesh.network.cli.group import Number
+from evmesh.network.cli.group import Number, Seconds
 from evmesh.network.cli.on_network import on_network
 from evmesh.network.cli.output import Output
 from evmesh.network.cluster import fault_words, lies
@@ -39,7 +39,7 @@ amnesia, twins, honest; the long names of the fault vocabulary work, too.
     show_default=True,
     help="The share of occasions on which it lies.",
 )
-@click.option("--wait", type=Number(min=0), default=10.0, show_default=True, help="Seconds to wait for evidence.")
+@click.option("--wait", type=Seconds(min=0), default=10.0, show_default=True, help="Seconds to wait for evidence.")
 @click.option("--peers", metavar="NODES", help="With twins: the twin's peers, despite partitions (default: half).")
 @on_network()
 def byz(run: RunDirectory, out: Output, node: str, kind: str, share: float, wait: float, peers: str | None) -> None:

@@ -14,7 +14,7 @@ from evmesh.network.call_stack import with_stack
 from evmesh.network.cli.completing import functions
 from evmesh.network.cli.group import (
     WAITS,
-    Number,
+    Seconds,
     follow_options,
     gas_option,
     json_option,
@@ -196,7 +196,7 @@ If the contract is newer than that block, --once waits up to 10 s for the nodes 
 @click.argument("function", required=False, shell_complete=functions)
 @click.argument("arguments", nargs=-1)
 @click.option("--once", is_flag=True, help="Compare once; exit code 3 if nodes differ.")
-@click.option("--interval", type=Number(min=0.05), default=1.0, show_default=True, help="Seconds between updates.")
+@click.option("--interval", type=Seconds(min=0.05), default=1.0, show_default=True, help="Seconds between updates.")
 @on_network(only_shows=True)
 def watch(
     run: RunDirectory, out: Output, function: str | None, arguments: tuple[str, ...], once: bool, interval: float

@@ -6,7 +6,7 @@ from contextlib import closing
 
 import click
 
-from evmesh.network.cli.group import json_option
+from evmesh.network.cli.group import Seconds, json_option
 from evmesh.network.cli.output import Output
 from evmesh.network.cli.setting_options import setting_options
 from evmesh.network.cluster.warm_server import WarmServer
@@ -26,7 +26,7 @@ Exit code 0: every node agrees. 3: they differ, as the output shows.
 )
 @click.option("--once", is_flag=True, help="Stop the network at the end.")
 @click.option("--nodes", type=int, default=4, show_default=True, help="How many nodes.")
-@click.option("--block-time", type=float, default=1.0, show_default=True, help="Seconds between blocks.")
+@click.option("--block-time", type=Seconds(), default=1.0, show_default=True, help="Seconds between blocks.")
 @click.option("--consensus", default=BFT.name, show_default=True, help="bft, or pos (final after some seconds).")
 @setting_options("hardfork", "port", "p2p-port")
 @json_option

@@ -11,8 +11,9 @@ from typing import Any, Final
 
 import click
 
+from evmesh.network.amounts import parse_seconds
 from evmesh.network.cli.completing import network_names
-from evmesh.network.failures import nearest
+from evmesh.network.failures import BadInput, nearest
 from evmesh.network.interrupts import CleanTermination, Loading
 from evmesh.network.patience import patient
 from evmesh.node.version import VERSION
@@ -136,12 +137,34 @@ def evmesh() -> None:
 class Number(click.FloatRange):
     """A float in a range. Unlike click's type, it refuses "nan" and turns "inf" into a time that can be waited for."""
 
+    name = "number"
+
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
         """The number, and at most a billion."""
         number = float(super().convert(value, param, ctx))
         if math.isnan(number):
             self.fail(f"{value} is not a number.", param, ctx)
         return min(number, 1e9)
+
+
+class Seconds(click.types.FloatParamType):
+    """A number of seconds, or a duration with a unit."""
+
+    name = "seconds"
+
+    def __init__(self, min: float | None = None) -> None:
+        self._number = Number(min)
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
+        """The duration in seconds."""
+        try:
+            seconds = float(value)
+        except ValueError:
+            try:
+                seconds = parse_seconds(value) / 1000
+            except BadInput as error:
+                self.fail(f"{error.sentence}; {error.hint}.", param, ctx)
+        return self._number.convert(seconds, param, ctx)
 
 
 def together(*options: Decorator) -> Decorator:
@@ -170,7 +193,7 @@ signer_options: Final = together(
 )
 gas_option: Final = click.option("--gas", type=click.IntRange(min=1), help="Gas limit (default: estimated).")
 timeout_option: Final = click.option(
-    "--timeout", type=Number(min=0), default=60.0, show_default=True, help="Seconds to wait."
+    "--timeout", type=Seconds(min=0), default=60.0, show_default=True, help="Seconds to wait."
 )
 follow_options: Final = together(
     click.option(

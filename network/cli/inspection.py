@@ -14,7 +14,7 @@ import click
 from evmesh.network.amounts import format_ether
 from evmesh.network.call_stack import RunStacks
 from evmesh.network.cli.completing import node_names
-from evmesh.network.cli.group import Number
+from evmesh.network.cli.group import Seconds
 from evmesh.network.cli.live import live
 from evmesh.network.cli.on_network import on_network
 from evmesh.network.cli.output import Output
@@ -37,7 +37,7 @@ from evmesh.node.primitives.visible_text import visible
 
 @click.command(epilog="\b\nExamples:\n  evmesh status\n  evmesh status --watch\n  evmesh status --json\n")
 @click.option("--watch", is_flag=True, help="Update until Ctrl-C.")
-@click.option("--interval", type=Number(min=0.1), default=1.0, show_default=True, help="Seconds between updates.")
+@click.option("--interval", type=Seconds(min=0.1), default=1.0, show_default=True, help="Seconds between updates.")
 @on_network(must_run=False, only_shows=True)
 def status(run: RunDirectory, out: Output, watch: bool, interval: float) -> None:
     """Show the status of all nodes. Exit code 3 if two nodes have different final blocks at the same height."""

@@ -8,7 +8,7 @@ from typing import Final
 import click
 
 from evmesh.network.cli.completing import network_names
-from evmesh.network.cli.group import json_option
+from evmesh.network.cli.group import Seconds, json_option
 from evmesh.network.cli.output import Output, seconds, with_tilde
 from evmesh.network.cluster import companion, leftovers, process, run_directory
 from evmesh.network.cluster.process import ProcessRecord
@@ -31,7 +31,7 @@ Examples:
 @click.argument("name", required=False, shell_complete=network_names)
 @click.option("--all", "everything", is_flag=True, help="Every network.")
 @click.option("--remove", is_flag=True, help="Delete the run directory, too.")
-@click.option("--timeout", type=float, default=5.0, show_default=True, help="Seconds before a node is killed.")
+@click.option("--timeout", type=Seconds(), default=5.0, show_default=True, help="Seconds before a node is killed.")
 @json_option
 def down(name: str | None, everything: bool, remove: bool, timeout: float, as_json: bool) -> None:
     """Stop a network. Its directory stays, and evmesh up --resume continues it.

@@ -8,6 +8,7 @@ from typing import Any, Final
 import click
 
 from evmesh.network.cli.completing import node_names
+from evmesh.network.cli.group import Seconds
 from evmesh.network.cli.on_network import on_network
 from evmesh.network.cli.output import Output, seconds
 from evmesh.network.cli.quantities import bytes_per_second, duration_ms, share
@@ -103,7 +104,7 @@ def _ask_for_slash(run: RunDirectory, words: Sequence[str]) -> None:
 )
 @click.option("--all", "everything", is_flag=True, help="End slow, paused and clock faults, too.")
 @click.option("--no-wait", is_flag=True, help="Do not wait for the nodes to agree on one branch.")
-@click.option("--timeout", type=float, default=60.0, show_default=True, help="Seconds to wait for that.")
+@click.option("--timeout", type=Seconds(), default=60.0, show_default=True, help="Seconds to wait for that.")
 @on_network()
 def heal(run: RunDirectory, out: Output, everything: bool, no_wait: bool, timeout: float) -> None:
     """End all faults between nodes. After a split, report which blocks were replaced.

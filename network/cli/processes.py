@@ -9,7 +9,7 @@ from typing import Final
 import click
 
 from evmesh.network.cli.completing import node_names
-from evmesh.network.cli.group import Number
+from evmesh.network.cli.group import Seconds
 from evmesh.network.cli.on_network import on_network
 from evmesh.network.cli.output import Output, seconds
 from evmesh.network.cli.progress import progress
@@ -99,7 +99,7 @@ Examples:
 @click.option("--mutate", metavar="BUG", help="Start it with a seeded bug in its EVM; 'list' shows all.")
 @click.option(
     "--timeout",
-    type=Number(min=0),
+    type=Seconds(min=0),
     help=f"Seconds to wait. Default: {READY_SECONDS:g} for the start, then as long as it catches up.",
 )
 @on_network(must_run=False)

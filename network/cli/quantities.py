@@ -7,10 +7,10 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
+from evmesh.network.amounts import TIME_UNITS_MS
 from evmesh.network.failures import BadInput
 
 _NUMBER: Final = re.compile(r"([+-]?[0-9]+(?:\.[0-9]+)?)\s*([A-Za-z%/]*)")
-_TIMES: Final = {"ms": 1.0, "s": 1000.0, "m": 60_000.0, "min": 60_000.0, "h": 3_600_000.0}
 _RATES: Final = {
     "": 1.0,
     "b": 1.0,
@@ -40,7 +40,7 @@ def duration_ms(text: str, negative: bool = False) -> int:
 
     Raises BadInput.
     """
-    value = round(_parse(text, _TIMES, "duration", "200ms, 1.5s or 2min"))
+    value = round(_parse(text, TIME_UNITS_MS, "duration", "200ms, 1.5s or 2min"))
     if value < 0 and not negative:
         raise BadInput(f"{text!r} is negative", "write it like 200ms")
     return value

@@ -19,6 +19,8 @@ With `--json`, an error is an object on standard output: `{"error": {"message": 
 command line that cannot be parsed only gets a message on standard error. Some commands, such as `status`, `bisect` and
 `load`, print their result and then an error, for example if nodes disagree. `jq` reads both objects. In Python,
 `json.JSONDecoder().raw_decode(output)[0]` reads the first.
+
+A duration has one of the units `ms`, `s`, `min`, `h` and `d`, as in `250ms`. For `SECONDS` the unit is optional.
 """
 
 

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import click
 
-from evmesh.network.cli.group import Decorator, together
+from evmesh.network.cli.group import Decorator, Seconds, together
 
 
 class _Header(click.types.StringParamType):
@@ -17,7 +17,7 @@ class _Header(click.types.StringParamType):
 _PATH: Final = click.Path(path_type=Path)
 _OPTIONS: Final[dict[str, dict[str, Any]]] = {
     "nodes": {"type": int, "help": "How many nodes (default 4)."},
-    "block-time": {"type": float, "help": "Seconds between blocks (default 1)."},
+    "block-time": {"type": Seconds(), "help": "Seconds between blocks (default 1)."},
     "name": {"help": "Name of the network (default: two random words)."},
     "port": {"type": int, "help": "JSON-RPC of node i: port + i (default 8545; 0: free)."},
     "p2p-port": {"type": int, "help": "Peers of node i: port + i (default 30303; 0: free)."},

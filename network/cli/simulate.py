@@ -75,7 +75,7 @@ Examples:
 @click.option("--seeds", metavar="A..B", help="Run all seeds from A to B, with a line for each.")
 @click.option("--jobs", type=click.IntRange(1, 256), default=1, show_default=True, help="Processes for --seeds.")
 @click.option("--nodes", type=click.IntRange(1, 128), help="How many nodes (default: random; 4 with a plan).")
-@click.option("--until", metavar="T", help="The virtual time, such as 60s (default: at least a minute).")
+@click.option("--until", metavar="SECONDS", help="The virtual time, such as 60s (default: at least a minute).")
 @click.option(
     "--engine", type=click.Choice(SIMULATED), default=POS.name, show_default=True, help="The consensus engine."
 )

@@ -67,7 +67,7 @@ def test_durations(text, ms):
     assert parse_seconds(text) == ms
 
 
-@pytest.mark.parametrize("text", ["", "-1", "x", "1h"])
+@pytest.mark.parametrize("text", ["", "-1", "x", "1y"])
 def test_durations_that_are_none(text):
     with pytest.raises(BadInput):
         parse_seconds(text)
