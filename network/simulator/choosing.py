@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from evmesh.network.faults.vocabulary import Plan
+from evmesh.network.faults.vocabulary import TIME_MS_MAX, BadPlan, Plan
 from evmesh.network.manifest import DEFAULT_HARDFORK
 from evmesh.network.simulator.entropy import seeded_random
 from evmesh.network.simulator.level2 import recovery_ms
@@ -36,6 +36,8 @@ def chosen_scenario(
 
     ``on_other_chain``: whether the network starts from another chain's state. ``dev``: a development network.
     """
+    if until_ms is not None and until_ms > TIME_MS_MAX:  # before the faults for all that time are drawn
+        raise BadPlan(f"a simulation can last at most {TIME_MS_MAX // 1000} s")
     if plan is not None:
         calm_ms = plan.end_ms + CALM_AFTER_MS
         chosen = Scenario(

@@ -18,6 +18,7 @@ from evmesh.node.types.engines import BFT, ENGINES, POS
 T = TypeVar("T")
 
 SIZES: Final = (1, 2, 3, 4, 4, 4, 4, 5, 6, 7, 10, 16)
+FIRST_FAULT_MS: Final = 500
 _GROUPS: Final = ("crashes", "disks", "pauses", "clocks", "partitions", "one way", "links", "slow", "lies")
 
 
@@ -39,7 +40,7 @@ class _Draw:
 
     def spell(self, longest_ms: int = 8000) -> tuple[int, int]:
         """A random start and end for a fault."""
-        at_ms = self.chance.randrange(500, max(501, self.calm_ms - 500))
+        at_ms = self.chance.randrange(FIRST_FAULT_MS, max(FIRST_FAULT_MS + 1, self.calm_ms - 500))
         return at_ms, min(self.calm_ms, at_ms + self.chance.randrange(300, longest_ms))
 
     def may_fail(self, name: str) -> bool:
@@ -50,6 +51,8 @@ class _Draw:
         return 3 * faulty < sum(weights)
 
     def faults(self) -> list[FaultAction]:
+        if self.calm_ms <= FIRST_FAULT_MS:  # a fault would have to end before it begins
+            return []
         made: list[FaultAction] = []
         for group in _GROUPS:
             if group in self.on:

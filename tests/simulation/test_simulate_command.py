@@ -11,6 +11,8 @@ from pathlib import Path
 import pytest
 
 from evmesh.network.__main__ import run
+from evmesh.network.faults.vocabulary import BadPlan
+from evmesh.network.simulator.choosing import chosen_scenario
 from evmesh.network.simulator.runs import FailureFile
 from evmesh.node.consensus.pos.protection import SlashingProtection
 from evmesh.node.consensus.validators import ValidatorSet
@@ -215,3 +217,14 @@ def test_a_file_that_is_no_failing_run(
     err = capsys.readouterr().err
     assert "bad.json" in err
     assert told in err
+
+
+@pytest.mark.parametrize("engine", ["bft", "pos"])
+@pytest.mark.parametrize("until_ms", [0, 1000, 1001, 1002])
+def test_each_seed_has_a_scenario_for_a_short_time(engine, until_ms):
+    assert {chosen_scenario(engine, 1, seed, None, until_ms, None).until_ms for seed in range(30)} == {until_ms}
+
+
+def test_a_time_beyond_the_limit_is_refused_before_faults_are_drawn_for_it():
+    with pytest.raises(BadPlan, match="at most 1000000 s"):
+        chosen_scenario("bft", 1, 0, None, 10**9 + 1, None)
