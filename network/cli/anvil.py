@@ -25,7 +25,7 @@ _REFUSED: Final = {
 }
 """Options of anvil without a meaning here, and what to do instead."""
 _FLAGS_IGNORED: Final = (
-    "--steps-tracing --tracing --print-traces --enable-trace-printing --no-cors --preserve-historical-states "
+    "--steps-tracing --tracing --print-traces --enable-trace-printing --no-cors "
     "--no-request-size-limit --disable-min-priority-fee --no-priority-fee "
     "--no-rate-limit --no-rpc-rate-limit --md --markdown"
 )
@@ -120,6 +120,7 @@ Examples:
 @click.option("--no-storage-caching", is_flag=True, help="Do not keep the other chain's state on disk.")
 @click.version_option(VERSION, "-V", "--version", prog_name="evmesh anvil")
 @_ignored
+@click.option("--preserve-historical-states", is_flag=True, hidden=True)
 @click.option("--format-json", is_flag=True, hidden=True)
 @json_option
 def anvil(as_json: bool, format_json: bool, quiet: bool, **flags: Any) -> None:

@@ -43,6 +43,10 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
     source = flags["load_state"] or (state if state is not None and state_file.file_at(state).exists() else None)
     target = flags["dump_state"] or state
     loaded = None if source is None else state_file.read(source)
+    if source is not None and loaded is not None and loaded.pop("historical_states", None):
+        _warn_of_older_states(source, target, out)
+    elif target is not None and flags["preserve_historical_states"]:
+        out.progress("warning: --preserve-historical-states has no effect; only the latest state is saved")
     if target is not None and not target.parent.is_dir():
         out.progress(f"warning: there is no folder {target.parent}; make it, or the state cannot be saved there")
     directory = begin(manifest, report=out.progress)
@@ -122,6 +126,16 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
             if prepared and not ending.is_set():  # nobody has told this command to stop
                 keep("the nodes have ended" + (f", so the state was not written to {target}" if target else ""))
             clean_up()
+
+
+def _warn_of_older_states(source: Path, target: Path | None, out: Output) -> None:
+    file = state_file.file_at(source)
+    warning = f"warning: {file} has the states of older blocks, but evmesh only loads and saves the latest one"
+    if target is not None and state_file.file_at(target).resolve() == file.resolve():
+        # not out.progress, which --quiet turns off
+        say(f"{warning}. To keep them, copy the file now: saving replaces it", sys.stderr)
+    else:
+        out.progress(warning)
 
 
 def _with_first_port(manifest: Manifest, port: int) -> Manifest:
