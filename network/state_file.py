@@ -19,6 +19,8 @@ from evmesh.network.failures import BadInput, Failure
 from evmesh.network.user_files import json_of, number_of, read_bytes, text_of, writing
 from evmesh.node.primitives.hexadecimal import from_data, to_data
 from evmesh.node.primitives.scalars import Address
+from evmesh.node.rpc.dumped_chain import chain_of
+from evmesh.node.rpc.parameters import ParameterError
 from evmesh.node.state.pinned import PIN
 from evmesh.node.state.view import account_key, slot_key
 
@@ -83,16 +85,24 @@ def load(
     accounts, divisor = state["accounts"], FORKED_DIVISOR if forked else 1
     if forked and to_data(PIN) in accounts:
         accounts = _without_false_slots(client, accounts, warn)
+    if state.get("historical_states"):
+        warn("the states of older blocks are left out; evmesh only loads and saves the latest one")
     blocks = _blocks(state, warn)
     if forked and blocks and (problem := _problem_on_fork(client, blocks[0]["blocks"][0]["header"])):
         warn(problem)
         blocks = []
     pieces = (*_accounts(accounts, SLOTS_AT_ONCE // divisor), *blocks)
     done = 0
+    refused: list[int] = []
     for part in _parts(pieces, PART_BYTES // divisor):
         client.call("anvil_loadState", to_data(gzip.compress(json.dumps(part).encode(), compresslevel=6)))
+        numbers = [number_of(block["header"]["number"], 0) for block in part["blocks"]]
+        if numbers and client.block_number() != numbers[-1]:  # as in anvil, the result only tells of the accounts
+            refused += numbers
         done += len(part["accounts"]) + len(part["blocks"])
         on_part(100 * done // max(1, len(pieces)))
+    if refused:
+        warn(f"the node has refused the state's blocks from {refused[0]} to {refused[-1]}; evmesh logs has the reason")
 
 
 def _without_false_slots(client: NodeClient, accounts: Json, warn: Callable[[str], None]) -> Json:
@@ -166,17 +176,18 @@ def _accounts(accounts: Json, slots_at_once: int) -> Iterator[Json]:
 
 
 def _blocks(state: Json, warn: Callable[[str], None]) -> list[Json]:
-    """A piece for each block with its receipts, the oldest first."""
+    """A piece for each block of the chain with its receipts, the oldest first."""
     try:
-        receipts: dict[int, list[Json]] = {}
+        receipts: dict[str, list[Json]] = {}
         for entry in state.get("transactions") or ():
-            receipts.setdefault(number_of(entry["block_number"], -1), []).append(entry)
-        numbered = [(number_of(block["header"]["number"], -1), block) for block in state.get("blocks") or ()]
-    except (KeyError, TypeError):  # other versions of anvil have other forms
-        warn("the state's blocks have an unknown form, so only its accounts are loaded")
+            receipts.setdefault(entry["block_hash"], []).append(entry)
+        chain, warning = chain_of(state)
+    except (KeyError, TypeError, ParameterError) as error:  # other versions of anvil have other forms
+        warn(f"the state's blocks have an unknown form ({error}), so only its accounts are loaded")
         return []
-    numbered.sort(key=lambda pair: pair[0])
-    return [{"blocks": [block], "transactions": receipts.get(number, [])} for number, block in numbered]
+    if warning:
+        warn(warning)
+    return [{"blocks": [entry], "transactions": receipts.get(to_data(header.hash), [])} for header, entry in chain]
 
 
 def save(client: NodeClient, place: Path, on_part: Callable[[], None] = lambda: None) -> None:

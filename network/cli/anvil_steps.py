@@ -43,9 +43,7 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
     source = flags["load_state"] or (state if state is not None and state_file.file_at(state).exists() else None)
     target = flags["dump_state"] or state
     loaded = None if source is None else state_file.read(source)
-    if source is not None and loaded is not None and loaded.pop("historical_states", None):
-        _warn_of_older_states(source, target, out)
-    elif target is not None and flags["preserve_historical_states"]:
+    if target is not None and flags["preserve_historical_states"]:
         out.progress("warning: --preserve-historical-states has no effect; only the latest state is saved")
     if target is not None and not target.parent.is_dir():
         out.progress(f"warning: there is no folder {target.parent}; make it, or the state cannot be saved there")
@@ -71,7 +69,7 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
             if flags["no_create2"]:
                 client.call("anvil_setCode", FACTORY, "0x")
             if source is not None and loaded is not None:
-                _load(client, source, loaded, manifest.is_forked, out)
+                _load(client, source, target, loaded, manifest.is_forked, out)
                 if "gas_limit" in manifest.given:
                     client.call("evm_setBlockGasLimit", manifest.gas_limit)
             if flags["base_fee"] is not None:
@@ -128,16 +126,6 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
             clean_up()
 
 
-def _warn_of_older_states(source: Path, target: Path | None, out: Output) -> None:
-    file = state_file.file_at(source)
-    warning = f"warning: {file} has the states of older blocks, but evmesh only loads and saves the latest one"
-    if target is not None and state_file.file_at(target).resolve() == file.resolve():
-        # not out.progress, which --quiet turns off
-        say(f"{warning}. To keep them, copy the file now: saving replaces it", sys.stderr)
-    else:
-        out.progress(warning)
-
-
 def _with_first_port(manifest: Manifest, port: int) -> Manifest:
     """Give the port to n0. Waits for it: suites start a network while their last one still stops. Raises Failure."""
     if not read_value(READERS["port"], port, "--port"):
@@ -149,12 +137,22 @@ def _with_first_port(manifest: Manifest, port: int) -> Manifest:
     return replace(manifest, node={"n0": NodeManifest(port=port)})
 
 
-def _load(client: NodeClient, source: Path, state: dict[str, Any], forked: bool, out: Output) -> None:
+def _load(
+    client: NodeClient, source: Path, target: Path | None, state: dict[str, Any], forked: bool, out: Output
+) -> None:
     show = (lambda percent: None) if out.quiet else Progress("state loaded, in percent", None).at
+    file = state_file.file_at(source)
+    left_out: list[str] = []
     try:
-        state_file.load(client, state, lambda problem: out.progress(f"warning: {problem}"), show, forked)
+        state_file.load(client, state, left_out.append, show, forked)
     except RpcError as error:
-        raise Failure(f"{state_file.file_at(source)} cannot be loaded: {error.sentence}") from None
+        raise Failure(f"{file} cannot be loaded: {error.sentence}") from None
+    is_replaced = target is not None and state_file.file_at(target).resolve() == file.resolve()
+    if left_out and is_replaced:
+        left_out.append(f"saving the state replaces {file}; to keep what is left out, copy it now")
+    if is_replaced or not out.quiet:  # even with --quiet, users must learn that they are about to lose data
+        for problem in left_out:
+            say(f"warning: {problem}", sys.stderr)
 
 
 def _write_config(path: Path, network: NetworkFile) -> None:

@@ -89,6 +89,7 @@ async def load_state(api: Api, dump: bytes) -> bool:
     """Write all accounts of a dump to the state, and continue after its last block. The dump can come from anvil.
 
     Its blocks, transactions and receipts replace those of this chain. States before its last block are not available.
+    The last block is the one with ``best_block_number``, or else the highest; only it and its ancestors are loaded.
     A large dump can come in parts, the oldest blocks first. Each part but the first then has ``"continues": true``, so
     that the last block of the previous part loses its state. A part with ``"more_parts": true`` does not move the head.
     On another chain's state, the blocks are only loaded if they follow the same block of that chain.
@@ -99,7 +100,7 @@ async def load_state(api: Api, dump: bytes) -> bool:
     if blocks and not has_a_place(chain, blocks[0].block.header):
         blocks, problem = [], "they follow another block of the other chain"
     if problem:
-        api.backend.log.warning("the blocks of the dump are left out", why=problem)
+        api.backend.log.warning("blocks of the dump are left out", why=problem)
     operations, deadline = iter(writes), Deadline(api.backend.runtime.clock, api.backend.limits.request_time_ms)
     while portion := tuple(islice(operations, OPERATIONS_MAX)):
         await _write(api, portion, deadline)
@@ -129,7 +130,7 @@ async def _write(api: Api, operations: Sequence[Operation], deadline: Deadline) 
 
 
 def _read(dump: bytes, before: _Before) -> tuple[list[Operation], list[KeptBlock], str, list[str]]:
-    """The changes of the state, the blocks, why there are none if they cannot be used, and the flags that are set."""
+    """The changes of the state, the blocks, why some or all are left out, and the flags that are set."""
     try:
         text = dump
         if dump[:2] == b"\x1f\x8b":
@@ -144,7 +145,7 @@ def _read(dump: bytes, before: _Before) -> tuple[list[Operation], list[KeptBlock
         raise refused(f"this is no dump of anvil_dumpState: {error}") from None
     flags = [name for name in ("continues", "more_parts") if document.get(name) is True]
     try:
-        return operations, read_blocks(document), "", flags
+        return operations, *read_blocks(document), flags
     except (ParameterError, InvalidTransaction) as error:  # other versions of anvil have other forms
         return operations, [], str(error), flags
 

@@ -7,7 +7,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from itertools import pairwise
 from typing import Any, Final
 
 from evmesh.node.chain.chain import Chain
@@ -17,15 +16,15 @@ from evmesh.node.primitives.hexadecimal import to_data, to_quantity
 from evmesh.node.primitives.scalars import ZERO_ADDRESS
 from evmesh.node.rpc import encoding
 from evmesh.node.rpc.call_parameters import access_list, authorizations, blob_hashes
+from evmesh.node.rpc.dumped_chain import BLOCKS_MAX, DumpedBlock, chain_of
 from evmesh.node.rpc.methods import Json
 from evmesh.node.rpc.parameters import ParameterError, address, data, fields, items, quantity
-from evmesh.node.types.blocks import HEADER_FIELDS, Block, Header, decode_block
+from evmesh.node.types.blocks import Block, decode_block
 from evmesh.node.types.decisions import KeptBlock
 from evmesh.node.types.invalid import InvalidBlock
 from evmesh.node.types.receipts import Log, Receipt
 from evmesh.node.types.transactions import ACCESS_LIST, LEGACY, UNSIGNED, Transaction, split_v
 
-BLOCKS_MAX: Final = 1_000_000
 LOGS_MAX: Final = 1_000_000
 
 
@@ -91,43 +90,27 @@ def transaction_entries(chain: Chain, block: Block) -> Iterator[Json]:
 # --- in -----------------------------------------------------------------------------------------
 
 
-def read_blocks(dump: Mapping[str, Any]) -> list[KeptBlock]:
-    """All blocks of a dump, the oldest first; empty if it has none. Raises ParameterError."""
+def read_blocks(dump: Mapping[str, Any]) -> tuple[list[KeptBlock], str]:
+    """The result of ``chain_of``, with transactions and receipts. Raises ParameterError."""
     receipts = {}
     for value in items(dump.get("transactions") or [], "transactions", BLOCKS_MAX):
         entry = fields(value, "transaction")
         info = fields(entry.get("info"), "info")
         receipts[entry.get("block_hash"), info.get("transaction_index")] = _receipt(entry.get("receipt"))
-    found = sorted(
-        (_block(value) for value in items(dump.get("blocks") or [], "blocks", BLOCKS_MAX)),
-        key=lambda block: block.number,
-    )
-    for before, after in pairwise(found):
-        if (after.header.parent_hash, after.number) != (before.hash, before.number + 1):
-            raise ParameterError(f"block {after.number} does not follow the block before it")
+    chain, warning = chain_of(dump)
     kept = []
-    for block in found:
+    for block in map(_block, chain):
         places = [(to_data(block.hash), index) for index in range(len(block.transactions))]
         if any(place not in receipts for place in places):
             raise ParameterError(f"block {block.number} has transactions without receipts")
         kept.append(KeptBlock(block, tuple(receipts[place] for place in places)))
         if problem := problem_with(kept[-1]):
             raise ParameterError(f"block {block.number}: {problem}")
-    return kept
+    return kept, warning
 
 
-def _block(value: object) -> Block:
-    entry = fields(value, "block")
-    given = fields(entry.get("header"), "header")
-    known: dict[str, Any] = {}
-    for name, field in HEADER_FIELDS.items():
-        content = given.get(field.json)
-        if content is not None:
-            known[name] = quantity(content) if field.form.is_number else data(content)
-    try:
-        header = Header(**known)
-    except TypeError as error:
-        raise ParameterError(f"header: {error}") from None
+def _block(dumped: DumpedBlock) -> Block:
+    header, entry = dumped
     transactions = tuple(_transaction(item) for item in items(entry.get("transactions") or [], "transactions"))
     block = Block(header, transactions, (), None if header.withdrawals_root is None else ())
     try:

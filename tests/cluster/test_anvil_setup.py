@@ -85,26 +85,3 @@ def test_a_config_file_that_cannot_be_written_leaves_no_network(shell, tmp_path,
     code, _, err = shell.run("anvil", "--port", "0", "--no-create2", "--config-out", str(tmp_path / "no" / "such"))
     assert (code, "cannot be written" in err) == (2, True), err
     assert list(tmp_path.glob("evmesh/*/network.json")) == []
-
-
-@pytest.mark.parametrize(
-    ("older_states", "words", "warning"),
-    [
-        (1, "--quiet --state", "To keep them, copy the file now"),
-        (1, "--load-state", "only loads and saves the latest one\n"),
-        (0, "--preserve-historical-states --state", "--preserve-historical-states has no effect"),
-        (0, "--preserve-historical-states --load-state", None),
-        (0, "--state", None),
-    ],
-)
-def test_a_user_learns_that_older_states_are_left_out(shell, tmp_path, older_states, words, warning):
-    state = tmp_path / "state.json"
-    older = [["0x" + "11" * 32, {"accounts": {}, "storage": {}, "block_hashes": {}}]] * older_states
-    state.write_text(json.dumps({"accounts": {}, "historical_states": older}))
-    port = pick_free("127.0.0.1", 1)[0]
-    process = shell.start("anvil", "--nodes", "1", "--port", str(port), *words.split(), str(state))
-    while process.poll() is None and not is_open(port):
-        time.sleep(0.01)
-    process.send_signal(signal.SIGINT)
-    _, err = process.communicate()
-    assert (warning in err) if warning else ("warning" not in err), err

@@ -1,0 +1,81 @@
+"""anvil's dumps have all blocks that it has stored, in any order. Only the chain of the head is loaded."""
+
+import gzip
+import json
+
+import pytest
+
+from tests.unit.rpc.test_dev_ledger import OTHER, latest, pay
+from tests.unit.rpc.test_dev_ledger import dev as dev
+
+
+async def dump_after(dev, rpc, *values):
+    """Make a block for each payment. Returns the dump and the head."""
+    for value in values:
+        await pay(dev, rpc, value=hex(value))
+    text = gzip.decompress(bytes.fromhex((await dev.ask("anvil_dumpState"))[2:]))
+    return json.loads(text), await latest(dev)
+
+
+async def load(dev, dump, *others, others_first=False):
+    """Load a dump on the genesis block, with the blocks and receipts of ``others`` among its own."""
+    await dev.ask("anvil_reset")
+    order = (*others, dump) if others_first else (dump, *others)
+    joined = {name: [entry for one in order for entry in one[name]] for name in ("blocks", "transactions")}
+    await dev.ask("anvil_loadState", "0x" + json.dumps(dump | joined).encode().hex())
+
+
+async def is_loaded(dev, head):
+    receipt = await dev.ask("eth_getTransactionReceipt", head["transactions"][0])
+    return await latest(dev) == head and receipt["blockHash"] == head["hash"]
+
+
+@pytest.mark.parametrize("others_first", [False, True])
+@pytest.mark.parametrize("number", ["0x0", "0x64"])
+async def test_each_run_of_anvil_adds_its_genesis_block(dev, rpc, others_first, number):
+    first = await latest(dev)
+    dump, head = await dump_after(dev, rpc, 1, 2)
+    genesis = dump["blocks"][0]
+    later = genesis | {"header": genesis["header"] | {"timestamp": hex(2**40), "number": number}}
+    await load(dev, dump, {"blocks": [later], "transactions": []}, others_first=others_first)
+    assert await is_loaded(dev, head)
+    assert await dev.ask("eth_getBlockByNumber", "0x0", False) == first
+    assert not any("left out" in line for line in dev.lines)
+
+
+async def test_blocks_above_the_head_stay_out(dev, rpc):
+    dump, head = await dump_after(dev, rpc, 1)
+    longer, _ = await dump_after(dev, rpc, 2, 3)
+    await load(dev, dump, longer)
+    assert await is_loaded(dev, head)
+    assert await dev.ask("eth_getBalance", OTHER) == "0x1"
+
+
+@pytest.mark.parametrize("others_first", [False, True])
+async def test_of_two_blocks_with_the_best_number_the_head_has_the_time_of_the_dump(dev, rpc, others_first):
+    dump, head = await dump_after(dev, rpc, 1)
+    await dev.ask("anvil_reset")
+    await dev.ask("evm_increaseTime", 100)
+    other, _ = await dump_after(dev, rpc, 2)
+    await load(dev, dump, other, others_first=others_first)
+    assert await is_loaded(dev, head)
+
+
+@pytest.mark.parametrize("others_first", [False, True])
+async def test_of_two_such_blocks_of_the_same_second_the_head_has_no_child(dev, rpc, others_first):
+    made = []
+    for values in ((1,), (2, 3)):
+        await dev.ask("anvil_reset")
+        await dev.ask("evm_setNextBlockTimestamp", 2**40)
+        made.append(await dump_after(dev, rpc, *values))
+    (dump, head), (other, _) = made
+    await load(dev, dump, other, others_first=others_first)
+    assert await is_loaded(dev, head)
+
+
+async def test_the_blocks_before_a_missing_one_are_left_out_with_a_warning(dev, rpc):
+    dump, head = await dump_after(dev, rpc, 1, 2, 3)
+    del dump["blocks"][1]
+    await load(dev, dump)
+    assert await is_loaded(dev, head)
+    assert any("the parent of block 2 is missing" in line for line in dev.lines)
