@@ -152,6 +152,10 @@ class ForkSchedule:
     """0 for a chain that starts after the Merge, None for a chain that never merges."""
     more_types: tuple[int, ...] = ()
     """Transaction types that are valid in all forks of this chain, besides those of the fork."""
+    oldest: Spec = _OLDEST
+    """The rules before the first fork by number."""
+    merged: Spec = _MERGED
+    """The rules from the Merge up to the first fork by time."""
 
     @classmethod
     def from_config(cls, config: Mapping[str, Any]) -> ForkSchedule:
@@ -180,6 +184,8 @@ class ForkSchedule:
             self,
             blocks=tuple(replace(activation, spec=change(activation.spec)) for activation in self.blocks),
             activations=tuple(replace(activation, spec=change(activation.spec)) for activation in self.activations),
+            oldest=change(self.oldest),
+            merged=change(self.merged),
         )
 
     @property
@@ -200,13 +206,13 @@ class ForkSchedule:
         block of the Merge. Without it, such a chain counts as merged from its first fork by time.
         """
         if not self._is_merged(number, timestamp, parent_total_difficulty):
-            found = _OLDEST
+            found = self.oldest
             for block in self.blocks:
                 if number < block.number:
                     break
                 found = block.spec
             return found
-        found = _MERGED
+        found = self.merged
         for activation in self.activations:
             if timestamp < activation.timestamp:
                 break

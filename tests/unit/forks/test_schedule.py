@@ -321,3 +321,10 @@ def test_the_rpc_chain_names_every_fork_up_to_bpo2() -> None:
     # every fork lasts three blocks, and a block takes ten seconds
     names = [schedule.spec_at(number, 10 * number).name for number in range(0, 55, 3)]
     assert names == [name for name in SPECS_BY_NAME if name not in ("Frontier", "Amsterdam")]
+
+
+def test_a_change_of_the_rules_also_reaches_the_forks_that_no_key_names() -> None:
+    mined = dict.fromkeys(("homesteadBlock", "eip150Block", "eip155Block", "eip158Block"), 5)
+    for config, name in (({}, "Paris"), ({"shanghaiTime": 10}, "Paris"), (mined, "Frontier")):
+        spec = ForkSchedule.from_config(config).allowing(0x7E).spec_at(1, 1)
+        assert (spec.name, 0x7E in spec.transaction_types) == (name, True)
