@@ -9,10 +9,11 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any, Final, NamedTuple
 
+from evmesh.node.primitives import rlp
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
 from evmesh.node.primitives.scalars import ZERO_HASH
 from evmesh.node.rpc.parameters import ParameterError, data, fields, items, quantity
-from evmesh.node.types.blocks import HEADER_FIELDS, Header
+from evmesh.node.types.blocks import HEADER_FIELDS, HEADER_ITEM_COUNTS, Header
 
 BLOCKS_MAX: Final = 1_000_000
 
@@ -37,6 +38,8 @@ def chain_of(dump: Mapping[str, Any]) -> tuple[list[DumpedBlock], str]:
             raise ParameterError(f"block {first.number} does not follow the block before it")
         chain.append(parent)
         first = parent.header
+    if first.parent_hash == ZERO_HASH and not _fits_a_fork(first):
+        chain.pop()  # anvil's genesis block before Cancun: it has blob fields, so nodes could not read it again
     chain.reverse()
     if first.parent_hash != ZERO_HASH and any(block.header.number < first.number for block in by_hash.values()):
         return chain, f"the parent of block {first.number} is missing, so the state's older blocks are left out"
@@ -63,6 +66,10 @@ def _head(blocks: Collection[DumpedBlock], dump: Mapping[str, Any]) -> DumpedBlo
         )
 
     return max(best or blocks, key=rank)
+
+
+def _fits_a_fork(header: Header) -> bool:
+    return len(rlp.decode_list(header.encode())) in HEADER_ITEM_COUNTS
 
 
 def _header(entry: Mapping[str, Any]) -> Header:

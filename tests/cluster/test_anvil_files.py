@@ -55,6 +55,26 @@ def test_a_file_that_anvil_has_used_for_several_runs_keeps_its_blocks(shell, tmp
         assert pay(client)["blockNumber"] == "0x4"
 
 
+@pytest.mark.parametrize("fork", ["paris", "shanghai", "cancun"])
+def test_a_file_of_anvil_from_an_older_fork_keeps_its_blocks(shell, tmp_path, fork):
+    state = tmp_path / "state.json"
+    with other_chain.anvil("--state", str(state), "--hardfork", fork) as client:
+        receipt = pay(client)
+    for number in ("0x2", "0x3"):
+        with anvil(shell, "--state", state, "--hardfork", fork) as client:
+            assert places([client.receipt(receipt["transactionHash"])]) == places([receipt])
+            assert pay(client)["blockNumber"] == number
+
+
+def test_a_network_under_paris_impersonates_and_saves(shell, tmp_path):
+    state = tmp_path / "state.json"
+    with anvil(shell, "--state", state, "--hardfork", "paris") as client:
+        client.call("anvil_setBalance", OTHER, hex(10**18))
+        client.call("anvil_impersonateAccount", OTHER)
+        client.call("eth_sendTransaction", {"from": OTHER, "to": OTHER})
+    assert json.loads(state.read_text())["accounts"][OTHER]["nonce"] == 1
+
+
 def test_blocks_that_are_not_on_the_chain_of_the_head_stay_out_of_all_parts(shell, saved):
     state, dump = saved
     headers = [dump["blocks"][number]["header"] | {"extraData": "0x01"} for number in (0, 700, 1400)]

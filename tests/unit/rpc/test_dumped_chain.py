@@ -5,6 +5,7 @@ import json
 
 import pytest
 
+from evmesh.node.rpc.dumped_chain import _header
 from tests.unit.rpc.test_dev_ledger import OTHER, latest, pay
 from tests.unit.rpc.test_dev_ledger import dev as dev
 
@@ -79,3 +80,16 @@ async def test_the_blocks_before_a_missing_one_are_left_out_with_a_warning(dev, 
     await load(dev, dump)
     assert await is_loaded(dev, head)
     assert any("the parent of block 2 is missing" in line for line in dev.lines)
+
+
+@pytest.mark.parametrize("children", [0, 1])
+async def test_a_genesis_block_with_fields_of_no_fork_stays_out(dev, rpc, children):
+    """Before Cancun, anvil's genesis header has the blob fields, but not the beacon root."""
+    dump, _ = await dump_after(dev, rpc)
+    genesis = dump["blocks"][0]["header"]
+    child = {"header": genesis | {"number": "0x1"}}
+    genesis["parentBeaconBlockRoot"] = genesis["requestsHash"] = None
+    child["header"]["parentHash"] = "0x" + _header(dump["blocks"][0]).hash.hex()
+    await load(dev, dump | {"best_block_number": children}, {"blocks": [child] * children, "transactions": []})
+    assert (await latest(dev))["number"] == hex(children)
+    assert not any("left out" in line for line in dev.lines)
