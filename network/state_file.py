@@ -9,7 +9,7 @@ import gzip
 import io
 import json
 import zlib
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import islice
 from pathlib import Path
 from typing import Any, Final
@@ -33,6 +33,8 @@ SLOTS_AT_ONCE: Final = 4096
 """The storage of a larger contract is spread over several parts."""
 FORKED_DIVISOR: Final = 16
 """A forked network gets smaller parts, because its node must fetch each slot's old value before the request ends."""
+UNUSED: Final = frozenset(("traces", "out", "blobs", "commitments", "proofs", "cellProofs"))
+"""Fields of anvil's transactions that nodes do not read. They can be larger than a request."""
 NAMES_SHOWN: Final = 5
 _SLOT_0, _WORD_1 = (f"0x{number:064x}" for number in (0, 1))
 
@@ -180,14 +182,29 @@ def _blocks(state: Json, warn: Callable[[str], None]) -> list[Json]:
     try:
         receipts: dict[str, list[Json]] = {}
         for entry in state.get("transactions") or ():
-            receipts.setdefault(entry["block_hash"], []).append(entry)
+            receipts.setdefault(entry["block_hash"], []).append(entry | {"info": _without_unused(entry["info"])})
         chain, warning = chain_of(state)
-    except (KeyError, TypeError, ParameterError) as error:  # other versions of anvil have other forms
+        blocks = {to_data(header.hash): _without_blobs(block) for header, block in chain}
+    except (LookupError, TypeError, ParameterError) as error:  # other versions of anvil have other forms
         warn(f"the state's blocks have an unknown form ({error}), so only its accounts are loaded")
         return []
     if warning:
         warn(warning)
-    return [{"blocks": [entry], "transactions": receipts.get(to_data(header.hash), [])} for header, entry in chain]
+    return [{"blocks": [block], "transactions": receipts.get(block_hash, [])} for block_hash, block in blocks.items()]
+
+
+def _without_blobs(block: Mapping[str, Any]) -> Json:
+    """A copy of a block. anvil up to 1.5 has a transaction's fields one level deeper, under the name of its type."""
+    transactions = []
+    for entry in block.get("transactions") or ():
+        given = _without_unused(entry["transaction"])
+        inner = {name: _without_unused(value) for name, value in given.items() if isinstance(value, dict)}
+        transactions.append(entry | {"transaction": given | inner})
+    return {**block, "transactions": transactions}
+
+
+def _without_unused(fields: Json) -> Json:
+    return {name: fields[name] for name in fields if name not in UNUSED}
 
 
 def save(client: NodeClient, place: Path, on_part: Callable[[], None] = lambda: None) -> None:

@@ -7,13 +7,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from typing import Any, Final
 
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.kept_blocks import problem_with
+from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.evm.addresses import create_address
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
-from evmesh.node.primitives.scalars import ZERO_ADDRESS
+from evmesh.node.primitives.scalars import ZERO_ADDRESS, Hash32
 from evmesh.node.rpc import encoding
 from evmesh.node.rpc.call_parameters import access_list, authorizations, blob_hashes
 from evmesh.node.rpc.dumped_chain import BLOCKS_MAX, DumpedBlock, chain_of
@@ -23,9 +25,26 @@ from evmesh.node.types.blocks import Block, decode_block
 from evmesh.node.types.decisions import KeptBlock
 from evmesh.node.types.invalid import InvalidBlock
 from evmesh.node.types.receipts import Log, Receipt
-from evmesh.node.types.transactions import ACCESS_LIST, LEGACY, UNSIGNED, Transaction, split_v
+from evmesh.node.types.transactions import (
+    ACCESS_LIST,
+    BLOB,
+    FEE_MARKET,
+    LEGACY,
+    SET_CODE,
+    UNSIGNED,
+    Transaction,
+    join_v,
+    split_v,
+)
 
 LOGS_MAX: Final = 1_000_000
+_TYPE_NAMES: Final = {
+    "Legacy": LEGACY,
+    "EIP2930": ACCESS_LIST,
+    "EIP1559": FEE_MARKET,
+    "EIP4844": BLOB,
+    "EIP7702": SET_CODE,
+}
 
 
 # --- out ----------------------------------------------------------------------------------------
@@ -54,7 +73,7 @@ def transaction_entries(chain: Chain, block: Block) -> Iterator[Json]:
     receipts = chain.receipts_of(block.hash) or ()
     for index, (tx, receipt) in enumerate(zip(block.transactions, receipts, strict=True)):
         created = create_address(tx.sender, tx.nonce) if tx.to is None else None
-        yield {
+        entry: Json = {
             "info": {
                 "transaction_hash": to_data(tx.hash),
                 "transaction_index": index,
@@ -84,7 +103,19 @@ def transaction_entries(chain: Chain, block: Block) -> Iterator[Json]:
             "block_hash": to_data(block.hash),
             "block_number": block.number,
         }
+        yield entry
+        if tx.type == UNSIGNED:
+            yield entry | {"info": entry["info"] | {"transaction_hash": to_data(_hash_in_anvil(tx))}}
         gas_before = receipt.cumulative_gas_used
+
+
+def _hash_in_anvil(tx: Transaction) -> Hash32:
+    """The hash that anvil gives an unsigned transaction: of its form in JSON-RPC, followed by its sender.
+
+    Unless the dump also has the receipt under this hash, anvil has no logs, receipts or full transactions of the block.
+    """
+    shown = replace(tx, type=tx.ordinary_type, origin=None, r=encoding.SHOWN_SIGNATURE, s=encoding.SHOWN_SIGNATURE)
+    return keccak256(shown.block_item() + tx.sender)
 
 
 # --- in -----------------------------------------------------------------------------------------
@@ -121,7 +152,7 @@ def _block(dumped: DumpedBlock) -> Block:
 
 def _transaction(value: object) -> Transaction:
     entry = fields(value, "transaction")
-    given = fields(entry.get("transaction"), "transaction")
+    given = _with_type(fields(entry.get("transaction"), "transaction"))
     kind, sender = quantity(given.get("type")), entry.get("impersonated_sender")
     price = given.get("gasPrice")
     v = quantity(given.get("v") or given.get("yParity") or "0x0")
@@ -150,6 +181,18 @@ def _transaction(value: object) -> Transaction:
         r=0 if unsigned else quantity(given.get("r")),
         s=0 if unsigned else quantity(given.get("s")),
     )
+
+
+def _with_type(given: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Convert the form of anvil up to 1.5: {"Legacy": {…}}, in which ``v`` is always the y parity."""
+    name = next(iter(given), "")
+    if name not in _TYPE_NAMES:
+        return given
+    inner = {**fields(given[name], name), "type": to_quantity(_TYPE_NAMES[name])}
+    if _TYPE_NAMES[name] == LEGACY and inner.get("v") in ("0x0", "0x1"):
+        chain_id = None if inner.get("chainId") is None else quantity(inner["chainId"])
+        inner["v"] = to_quantity(join_v(chain_id, quantity(inner["v"])))
+    return inner
 
 
 def _receipt(value: object) -> Receipt:

@@ -34,6 +34,9 @@ from evmesh.node.types.transactions import (
     Transaction,
 )
 
+SHOWN_SIGNATURE: Final = 1
+"""r and s of an unsigned transaction, because client libraries refuse a transaction without a signature."""
+
 
 def optional_data(value: bytes | None) -> str | None:
     """Hex, or null."""
@@ -169,7 +172,7 @@ def _transaction(tx: Transaction, gas_price: int) -> Json:
     if tx.chain_id is not None:
         answer["chainId"] = to_quantity(tx.chain_id)
     if tx.type == UNSIGNED:
-        answer |= {"v": "0x0", "r": "0x1", "s": "0x1"}  # client libraries refuse a transaction without a signature
+        answer |= {"v": "0x0", "r": to_quantity(SHOWN_SIGNATURE), "s": to_quantity(SHOWN_SIGNATURE)}
     else:
         answer |= {"v": to_quantity(tx.v), "r": to_quantity(tx.r), "s": to_quantity(tx.s)}
     if tx.type != LEGACY:

@@ -134,7 +134,7 @@ class Transaction:
         """v for legacy transactions: 27/28, or chain id × 2 + 35/36 (EIP-155). For other types the y parity."""
         if self.type != LEGACY:
             return self.y_parity
-        return self.y_parity + (27 if self.chain_id is None else 35 + 2 * self.chain_id)
+        return join_v(self.chain_id, self.y_parity)
 
     def effective_gas_price(self, base_fee: int) -> int:
         """The price per gas that the sender pays in a block with this base fee, in wei (EIP-1559)."""
@@ -368,6 +368,11 @@ def _rlp_reason(problem: str) -> TransactionReason:
     if problem.startswith("authorization"):
         return TransactionReason.TYPE_4_INVALID_AUTHORIZATION_FORMAT
     return TransactionReason.RLP_INVALID
+
+
+def join_v(chain_id: int | None, y_parity: int) -> int:
+    """The v of a legacy transaction (EIP-155)."""
+    return y_parity + (27 if chain_id is None else 35 + 2 * chain_id)
 
 
 def split_v(v: int) -> tuple[int | None, int]:

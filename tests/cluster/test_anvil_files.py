@@ -1,6 +1,7 @@
 """``evmesh anvil`` loads the files that anvil really writes, and says what it leaves out."""
 
 import json
+import random
 import signal
 import time
 
@@ -75,6 +76,17 @@ def test_a_network_under_paris_impersonates_and_saves(shell, tmp_path):
     assert json.loads(state.read_text())["accounts"][OTHER]["nonce"] == 1
 
 
+def test_anvil_finds_the_saved_transactions_of_an_impersonated_account(shell, tmp_path):
+    state = tmp_path / "state.json"
+    with anvil(shell, "--dump-state", state, "--auto-impersonate") as client:
+        client.call("anvil_setBalance", OTHER, hex(10**18))
+        sent = client.call("eth_sendTransaction", {"from": OTHER, "to": OTHER})
+    with other_chain.anvil("--load-state", str(state)) as client:
+        [listed] = client.block(1)["transactions"]
+        assert client.receipt(listed)["from"] == client.receipt(sent)["from"] == OTHER
+        assert client.call("eth_getBlockByNumber", "0x1", True)["transactions"][0]["hash"] == listed
+
+
 def test_blocks_that_are_not_on_the_chain_of_the_head_stay_out_of_all_parts(shell, saved):
     state, dump = saved
     headers = [dump["blocks"][number]["header"] | {"extraData": "0x01"} for number in (0, 700, 1400)]
@@ -84,6 +96,22 @@ def test_blocks_that_are_not_on_the_chain_of_the_head_stay_out_of_all_parts(shel
         assert client.block("latest")["hash"] == dump["blocks"][1451]["header"]["parentHash"]
         assert client.receipt(dump["transactions"][0]["info"]["transaction_hash"])["blockNumber"] == "0x1"
     assert not warnings_of(shell, "--load-state", state)
+
+
+@pytest.mark.parametrize("place", ["traces", "blobs", "blobs of anvil 1.5"])
+def test_traces_and_blobs_do_not_make_a_block_too_large_for_a_request(shell, saved, place):
+    """With --steps-tracing, anvil saves each instruction of each transaction."""
+    state, dump = saved
+    large = ["0x" + random.Random(1).randbytes(3 * 2**20).hex()]
+    [entry], [listed] = dump["transactions"], dump["blocks"][1]["transactions"]
+    if place == "traces":
+        entry["info"]["traces"] = large
+    else:
+        given = listed["transaction"] | {"blobs": large}
+        listed["transaction"] = given if place == "blobs" else {"EIP1559": given}
+    state.write_text(json.dumps(dump))
+    with anvil(shell, "--load-state", state) as client:
+        assert client.receipt(entry["info"]["transaction_hash"])["blockNumber"] == "0x1"
 
 
 def test_a_user_learns_of_blocks_that_the_node_refuses(shell, saved):

@@ -93,3 +93,24 @@ async def test_a_genesis_block_with_fields_of_no_fork_stays_out(dev, rpc, childr
     await load(dev, dump | {"best_block_number": children}, {"blocks": [child] * children, "transactions": []})
     assert (await latest(dev))["number"] == hex(children)
     assert not any("left out" in line for line in dev.lines)
+
+
+@pytest.mark.parametrize(
+    ("name", "fields"),
+    [
+        ("Legacy", {"gasPrice": hex(10**10)}),
+        ("EIP2930", {"gasPrice": hex(10**10), "accessList": [{"address": OTHER, "storageKeys": []}]}),
+        ("EIP1559", {}),
+    ],
+)
+async def test_anvil_up_to_1_5_puts_a_transaction_under_the_name_of_its_type(dev, rpc, name, fields):
+    sent = await dev.ask("eth_getTransactionByHash", await pay(dev, rpc, **fields))
+    dump, head = await dump_after(dev, rpc)
+    [entry] = dump["blocks"][1]["transactions"]
+    given = entry["transaction"]
+    assert int(given.pop("type"), 16) == ("Legacy", "EIP2930", "EIP1559").index(name)
+    parity = given.get("yParity") or hex((int(given["v"], 16) + 1) % 2)
+    entry["transaction"] = {name: given | {"v": parity, "yParity": parity}}
+    await load(dev, dump)
+    assert await is_loaded(dev, head)
+    assert await dev.ask("eth_getTransactionByHash", sent["hash"]) == sent
