@@ -86,7 +86,7 @@ class ConsensusRules:
             schedule = schedule.allowing(UNSIGNED)
         if self.code_size_limit:
             size = self.code_size_limit
-            schedule = schedule.with_rules(lambda spec: spec.evolve(code_size_max=size, initcode_size_max=2 * size))
+            schedule = schedule.with_rules(lambda spec: _with_code_size(spec, size))
         if not self.tx_gas_cap:
             schedule = schedule.with_rules(_without_gas_cap)
         return schedule
@@ -100,6 +100,11 @@ class ConsensusRules:
     def on_demand(self) -> bool:
         """Whether the nodes agree on decisions, from which the chain that clients see follows (chain/ledger.py)."""
         return bool(self.mining)
+
+
+def _with_code_size(spec: Spec, size: int) -> Spec:
+    """Init code may have twice that size, in the forks that limit it (EIP-3860)."""
+    return spec.evolve(code_size_max=size, initcode_size_max=None if spec.evm.initcode_size_max is None else 2 * size)
 
 
 def _without_gas_cap(spec: Spec) -> Spec:

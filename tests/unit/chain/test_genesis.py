@@ -6,8 +6,9 @@ from dataclasses import replace
 import pytest
 
 from evmesh.network.hardfork import Hardfork
-from evmesh.node.chain.genesis import GenesisError, genesis_from_json, parse_genesis
+from evmesh.node.chain.genesis import ConsensusRules, GenesisError, genesis_from_json, parse_genesis
 from evmesh.node.crypto.hashes import EMPTY_TRIE_ROOT
+from evmesh.node.forks.schedule import ForkSchedule
 from tests.builders import genesis_json, make_chain, make_genesis
 
 
@@ -159,3 +160,10 @@ def test_a_copy_with_other_accounts_has_their_state(forgotten: bool) -> None:
         genesis.forget_state()
     assert replace(genesis, alloc={}).block().header.state_root == EMPTY_TRIE_ROOT
     assert genesis.block().header.state_root == genesis.state.root == root
+
+
+@pytest.mark.parametrize(("timestamp", "initcode_size_max"), [(9, None), (10, 2000)])
+def test_a_code_size_limit_also_limits_init_code_from_shanghai_on(timestamp, initcode_size_max) -> None:
+    schedule = ConsensusRules(code_size_limit=1000).adjusted(ForkSchedule.from_config({"shanghaiTime": 10}))
+    evm = schedule.spec_at(1, timestamp).evm
+    assert (evm.code_size_max, evm.initcode_size_max) == (1000, initcode_size_max)
