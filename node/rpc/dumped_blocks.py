@@ -20,7 +20,7 @@ from evmesh.node.rpc import encoding
 from evmesh.node.rpc.call_parameters import access_list, authorizations, blob_hashes
 from evmesh.node.rpc.dumped_chain import BLOCKS_MAX, DumpedBlock, chain_of
 from evmesh.node.rpc.methods import Json
-from evmesh.node.rpc.parameters import ParameterError, address, data, fields, items, quantity
+from evmesh.node.rpc.parameters import ParameterError, address, count, data, fields, hash32, items, quantity
 from evmesh.node.types.blocks import Block, decode_block
 from evmesh.node.types.decisions import KeptBlock
 from evmesh.node.types.invalid import InvalidBlock
@@ -127,11 +127,11 @@ def read_blocks(dump: Mapping[str, Any]) -> tuple[list[KeptBlock], str]:
     for value in items(dump.get("transactions") or [], "transactions", BLOCKS_MAX):
         entry = fields(value, "transaction")
         info = fields(entry.get("info"), "info")
-        receipts[entry.get("block_hash"), info.get("transaction_index")] = _receipt(entry.get("receipt"))
+        receipts[hash32(entry.get("block_hash")), count(info.get("transaction_index"))] = _receipt(entry.get("receipt"))
     chain, warning = chain_of(dump)
     kept = []
     for block in map(_block, chain):
-        places = [(to_data(block.hash), index) for index in range(len(block.transactions))]
+        places = [(block.hash, index) for index in range(len(block.transactions))]
         if any(place not in receipts for place in places):
             raise ParameterError(f"block {block.number} has transactions without receipts")
         kept.append(KeptBlock(block, tuple(receipts[place] for place in places)))
@@ -153,7 +153,7 @@ def _block(dumped: DumpedBlock) -> Block:
 def _transaction(value: object) -> Transaction:
     entry = fields(value, "transaction")
     given = _with_type(fields(entry.get("transaction"), "transaction"))
-    kind, sender = quantity(given.get("type")), entry.get("impersonated_sender")
+    kind, sender = _type(given.get("type")), entry.get("impersonated_sender")
     price = given.get("gasPrice")
     v = quantity(given.get("v") or given.get("yParity") or "0x0")
     unsigned = sender is not None
@@ -183,6 +183,13 @@ def _transaction(value: object) -> Transaction:
     )
 
 
+def _type(value: object) -> int:
+    kind = quantity(value)
+    if kind not in _TYPE_NAMES.values():
+        raise ParameterError(f"Ethereum has no transactions of type {kind:#x}")
+    return kind
+
+
 def _with_type(given: Mapping[str, Any]) -> Mapping[str, Any]:
     """Convert the form of anvil up to 1.5: {"Legacy": {…}}, in which ``v`` is always the y parity."""
     name = next(iter(given), "")
@@ -203,7 +210,7 @@ def _receipt(value: object) -> Receipt:
         topics = tuple(data(topic, 32) for topic in items(log.get("topics"), "topics", 4))
         logs.append(Log(address(log.get("address")), topics, data(log.get("data"))))
     return Receipt(
-        quantity(given.get("type") or "0x0"),
+        _type(given.get("type") or "0x0"),
         quantity(given.get("status")),
         quantity(given.get("cumulativeGasUsed")),
         data(given.get("logsBloom"), 256),

@@ -41,7 +41,8 @@ def chain_of(dump: Mapping[str, Any]) -> tuple[list[DumpedBlock], str]:
     if first.parent_hash == ZERO_HASH and not _fits_a_fork(first):
         chain.pop()  # anvil's genesis block before Cancun: it has blob fields, so nodes could not read it again
     chain.reverse()
-    if first.parent_hash != ZERO_HASH and any(block.header.number < first.number for block in by_hash.values()):
+    mined = (header for header, _ in by_hash.values() if header.parent_hash != ZERO_HASH)
+    if first.parent_hash != ZERO_HASH and any(header.number < first.number for header in mined):
         return chain, f"the parent of block {first.number} is missing, so the state's older blocks are left out"
     return chain, ""
 

@@ -76,10 +76,10 @@ async def test_of_two_such_blocks_of_the_same_second_the_head_has_no_child(dev, 
 
 async def test_the_blocks_before_a_missing_one_are_left_out_with_a_warning(dev, rpc):
     dump, head = await dump_after(dev, rpc, 1, 2, 3)
-    del dump["blocks"][1]
+    del dump["blocks"][2]
     await load(dev, dump)
     assert await is_loaded(dev, head)
-    assert any("the parent of block 2 is missing" in line for line in dev.lines)
+    assert any("the parent of block 3 is missing" in line for line in dev.lines)
 
 
 @pytest.mark.parametrize("children", [0, 1])
@@ -114,3 +114,31 @@ async def test_anvil_up_to_1_5_puts_a_transaction_under_the_name_of_its_type(dev
     await load(dev, dump)
     assert await is_loaded(dev, head)
     assert await dev.ask("eth_getTransactionByHash", sent["hash"]) == sent
+
+
+async def test_a_genesis_block_of_another_run_is_no_loss(dev, rpc):
+    """anvil adds one to a file that begins with block 1."""
+    dump, head = await dump_after(dev, rpc, 1)
+    dump["blocks"][0]["header"]["timestamp"] = hex(2**40)
+    await load(dev, dump)
+    assert await is_loaded(dev, head)
+    assert not any("left out" in line for line in dev.lines)
+
+
+@pytest.mark.parametrize(
+    ("place", "content"),
+    [
+        ("entry", {"block_hash": []}),
+        ("info", {"transaction_index": {}}),
+        ("receipt", {"type": "0x100"}),
+        ("transaction", {"type": "0x100"}),
+        ("transaction", {"type": "0x7e"}),
+    ],
+)
+async def test_a_malformed_transaction_is_no_internal_error(dev, rpc, place, content):
+    dump, _ = await dump_after(dev, rpc, 1)
+    [entry], [listed] = dump["transactions"], dump["blocks"][1]["transactions"]
+    (entry | listed | {"entry": entry})[place].update(content)
+    await load(dev, dump)
+    assert (await latest(dev))["number"] == "0x0"
+    assert any("left out" in line for line in dev.lines)
