@@ -104,7 +104,10 @@ def load(
         done += len(part["accounts"]) + len(part["blocks"])
         on_part(100 * done // max(1, len(pieces)))
     if refused:
-        warn(f"the node has refused the state's blocks from {refused[0]} to {refused[-1]}; evmesh logs has the reason")
+        warn(
+            f"the node has refused the state's blocks from {refused[0]} to {refused[-1]}, so the chain is incomplete; "
+            "evmesh logs has the reason"
+        )
 
 
 def _without_false_slots(client: NodeClient, accounts: Json, warn: Callable[[str], None]) -> Json:
