@@ -95,19 +95,16 @@ def load(
         blocks = []
     pieces = (*_accounts(accounts, SLOTS_AT_ONCE // divisor), *blocks)
     done = 0
-    refused: list[int] = []
+    reasons = []
     for part in _parts(pieces, PART_BYTES // divisor):
-        client.call("anvil_loadState", to_data(gzip.compress(json.dumps(part).encode(), compresslevel=6)))
-        numbers = [number_of(block["header"]["number"], 0) for block in part["blocks"]]
-        if numbers and client.block_number() != numbers[-1]:  # as in anvil, the result only tells of the accounts
-            refused += numbers
+        text = json.dumps(part | {"explain": True})
+        result = client.call("anvil_loadState", to_data(gzip.compress(text.encode(), compresslevel=6)))
+        if isinstance(result, str):
+            reasons.append(result)
         done += len(part["accounts"]) + len(part["blocks"])
         on_part(100 * done // max(1, len(pieces)))
-    if refused:
-        warn(
-            f"the node has refused the state's blocks from {refused[0]} to {refused[-1]}, so the chain is incomplete; "
-            "evmesh logs has the reason"
-        )
+    if reasons:
+        warn(f"some or all of the state's blocks are left out: {reasons[0]}")
 
 
 def _without_false_slots(client: NodeClient, accounts: Json, warn: Callable[[str], None]) -> Json:

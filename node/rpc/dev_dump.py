@@ -85,7 +85,7 @@ def _compressed(parts: Iterable[Part]) -> str:
 
 
 @dev_method("anvil_loadState", "hardhat_loadState")
-async def load_state(api: Api, dump: bytes) -> bool:
+async def load_state(api: Api, dump: bytes) -> bool | str:
     """Write all accounts of a dump to the state, and continue after its last block. The dump can come from anvil.
 
     Its blocks, transactions and receipts replace those of this chain. States before its last block are not available.
@@ -93,6 +93,7 @@ async def load_state(api: Api, dump: bytes) -> bool:
     A large dump can come in parts, the oldest blocks first. Each part but the first then has ``"continues": true``, so
     that the last block of the previous part loses its state. A part with ``"more_parts": true`` does not move the head.
     On another chain's state, the blocks are only loaded if they follow the same block of that chain.
+    If blocks are left out, the node logs why. For a dump with ``"explain": true`` it returns that text instead of true.
     """
     api.dev.check()
     chain = api.backend.chain
@@ -110,7 +111,7 @@ async def load_state(api: Api, dump: bytes) -> bool:
         if "more_parts" not in flags:
             previous_end = blocks[0].block.header.parent_hash if "continues" in flags else None
             await api.dev.order(Adopt(blocks[-1].block.hash, previous_end))
-    return True
+    return problem if problem and "explain" in flags else True
 
 
 async def _write(api: Api, operations: Sequence[Operation], deadline: Deadline) -> None:
@@ -143,7 +144,7 @@ def _read(dump: bytes, before: _Before) -> tuple[list[Operation], list[KeptBlock
         operations = [operation for name, account in accounts.items() for operation in _writes(name, account, before)]
     except (OSError, EOFError, zlib.error, orjson.JSONDecodeError, ParameterError) as error:
         raise refused(f"this is no dump of anvil_dumpState: {error}") from None
-    flags = [name for name in ("continues", "more_parts") if document.get(name) is True]
+    flags = [name for name in ("continues", "more_parts", "explain") if document.get(name) is True]
     try:
         return operations, *read_blocks(document), flags
     except (ParameterError, InvalidTransaction) as error:  # other versions of anvil have other forms

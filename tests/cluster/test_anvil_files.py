@@ -118,7 +118,7 @@ def test_a_user_learns_of_blocks_that_the_node_refuses(shell, saved):
     state, dump = saved
     state.write_text(json.dumps(dump | {"transactions": []}))
     told = warnings_of(shell, "--quiet", "--state", state)
-    assert "the node has refused the state's blocks from 0 to " in told
+    assert "some or all of the state's blocks are left out: block 1 has transactions without receipts" in told
     assert "copy it now" in told
 
 
