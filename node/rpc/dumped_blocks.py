@@ -110,9 +110,9 @@ def transaction_entries(chain: Chain, block: Block) -> Iterator[Json]:
 
 
 def _hash_in_anvil(tx: Transaction) -> Hash32:
-    """The hash that anvil gives an unsigned transaction: of its form in JSON-RPC, followed by its sender.
+    """anvil's hash of an unsigned transaction. It covers the fields that JSON-RPC shows, and the sender.
 
-    Unless the dump also has the receipt under this hash, anvil has no logs, receipts or full transactions of the block.
+    anvil looks for the receipt under this hash. Without it, anvil shows no logs or receipts for the whole block.
     """
     shown = replace(tx, type=tx.ordinary_type, origin=None, r=encoding.SHOWN_SIGNATURE, s=encoding.SHOWN_SIGNATURE)
     return keccak256(shown.block_item() + tx.sender)
@@ -152,7 +152,7 @@ def _block(dumped: DumpedBlock) -> Block:
 
 def _transaction(value: object) -> Transaction:
     entry = fields(value, "transaction")
-    given = _with_type(fields(entry.get("transaction"), "transaction"))
+    given = _in_current_form(fields(entry.get("transaction"), "transaction"))
     kind, sender = _type(given.get("type")), entry.get("impersonated_sender")
     price = given.get("gasPrice")
     v = quantity(given.get("v") or given.get("yParity") or "0x0")
@@ -190,7 +190,7 @@ def _type(value: object) -> int:
     return kind
 
 
-def _with_type(given: Mapping[str, Any]) -> Mapping[str, Any]:
+def _in_current_form(given: Mapping[str, Any]) -> Mapping[str, Any]:
     """Convert the form of anvil up to 1.5: {"Legacy": {…}}, in which ``v`` is always the y parity."""
     name = next(iter(given), "")
     if name not in _TYPE_NAMES:

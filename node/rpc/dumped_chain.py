@@ -39,7 +39,7 @@ def chain_of(dump: Mapping[str, Any]) -> tuple[list[DumpedBlock], str]:
         chain.append(parent)
         first = parent.header
     if first.parent_hash == ZERO_HASH and not _fits_a_fork(first):
-        chain.pop()  # anvil's genesis block before Cancun: it has blob fields, so nodes could not read it again
+        chain.pop()  # before Cancun, anvil's genesis header has blob fields, and nodes cannot decode such a header
     chain.reverse()
     mined = (header for header, _ in by_hash.values() if header.parent_hash != ZERO_HASH)
     if first.parent_hash != ZERO_HASH and any(header.number < first.number for header in mined):
@@ -50,8 +50,8 @@ def chain_of(dump: Mapping[str, Any]) -> tuple[list[DumpedBlock], str]:
 def _head(blocks: Collection[DumpedBlock], dump: Mapping[str, Any]) -> DumpedBlock:
     """The block with the dump's best number, or else the highest one.
 
-    Of several, it is the one that the dump's ``block`` describes. Siblings of the same second look alike there; then it
-    is one without a child, because the chain has not gone on from the head.
+    If several have that number, prefer the one with the timestamp and prevrandao of the dump's ``block``. Siblings from
+    the same second share both; then prefer one without a child.
     """
     best = [block for block in blocks if block.header.number == dump.get("best_block_number")]
     described = dump["block"] if isinstance(dump.get("block"), dict) else {}
