@@ -289,12 +289,12 @@ def begin(
     ``clean`` first deletes a stopped network with the same name. Calls ``report`` if ports are not the default ones.
     ``home`` replaces the default folder.
     """
-    name = manifest.name or run_directory.new_name()
-    existing = RunDirectory((home or run_directory.state_home()) / name)
-    if clean and existing.path.exists():
-        leftovers.clear(existing)
-        existing.remove()
-    with run_directory.creating(name, home) as run:
+    if clean and manifest.name:
+        existing = RunDirectory((home or run_directory.state_home()) / manifest.name)
+        if existing.path.exists():
+            leftovers.clear(existing)
+            existing.remove()
+    with run_directory.creating(manifest.name, home) as run:
         places, note = choose_places(manifest)
         wiring = choose_links(places)
         taken = [*wiring.ports.values()] if wiring is not None else []

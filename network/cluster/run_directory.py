@@ -390,16 +390,13 @@ def check_name(name: str) -> str:
     return name
 
 
-def new_name() -> str:
-    """A new random name."""
-    taken = {run.name for run in all_runs()}
+def new_name(home: Path | None = None) -> str:
+    """A random name that is free, in ``home`` if given."""
     chance = random.SystemRandom()  # not the global generator, whose seed may be the same in several processes
-    while True:
-        name = f"{chance.choice(_ADJECTIVES.split())}-{chance.choice(_ANIMALS.split())}"
-        if len(taken) > 500:
-            name += f"-{chance.randrange(10_000)}"
-        if name not in taken:
-            return name
+    name = f"{chance.choice(_ADJECTIVES.split())}-{chance.choice(_ANIMALS.split())}"
+    while os.path.lexists((home or state_home()) / name):
+        name = "-".join((*name.split("-")[:2], str(chance.randrange(10_000))))
+    return name
 
 
 def create(name: str, home: Path | None = None) -> RunDirectory:
@@ -419,10 +416,16 @@ def create(name: str, home: Path | None = None) -> RunDirectory:
     return RunDirectory(path)
 
 
+def _create_with_new_name(home: Path | None) -> RunDirectory:
+    while True:
+        with contextlib.suppress(Busy):  # a parallel start has just taken the same name
+            return create(new_name(home), home)
+
+
 @contextlib.contextmanager
-def creating(name: str, home: Path | None = None) -> Iterator[RunDirectory]:
-    """As ``create``, for a ``with`` statement. An exception, SIGTERM or SIGHUP in its body deletes the directory."""
-    run = create(name, home)
+def creating(name: str | None, home: Path | None = None) -> Iterator[RunDirectory]:
+    """As ``create``, with a random name by default. An exception, SIGTERM or SIGHUP in the body deletes the folder."""
+    run = create(name, home) if name else _create_with_new_name(home)
 
     def delete() -> None:
         shutil.rmtree(run.path, ignore_errors=True)

@@ -318,3 +318,14 @@ def test_nodes_of_a_network_for_development_have_the_accounts_keys(make_run):
     ]
     assert not make_run("plain").network().dev
     assert load_config(run_directory.RunDirectory(run.path.parent / "plain").config_file("n0")).rpc.dev_keys_file == ""
+
+
+@pytest.mark.parametrize("clean", [False, True])
+def test_a_random_name_that_another_start_has_just_taken_is_replaced(monkeypatch, clean):
+    other = run_directory.create("able-robin")
+    (other.path / "genesis.json").touch()
+    names = iter(["able-robin", "calm-otter"])
+    monkeypatch.setattr(run_directory, "new_name", lambda *home: next(names))
+    manifest = Manifest().with_values({"nodes": 1, "port": 0, "p2p_port": 0}, "test").checked()
+    assert provision.begin(manifest, clean).name == "calm-otter"
+    assert (other.path / "genesis.json").exists()

@@ -207,3 +207,11 @@ def test_files_open_after_an_editor_has_saved_them_with_a_byte_order_mark(make_r
     for file in (run.path / "network.json", run.contracts_file):
         file.write_text(file.read_text("utf-8"), "utf-8-sig", newline="\r\n")
     assert (run.network(), run.contracts()) == before
+
+
+def test_a_name_gets_a_number_when_the_folder_has_all_plain_ones(monkeypatch, tmp_path):
+    monkeypatch.setattr(run_directory, "_ADJECTIVES", "able")
+    monkeypatch.setattr(run_directory, "_ANIMALS", "robin")
+    assert run_directory.new_name(tmp_path) == "able-robin"
+    run_directory.create("able-robin", tmp_path)
+    assert run_directory.new_name(tmp_path).removeprefix("able-robin-").isdecimal()
