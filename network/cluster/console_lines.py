@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, Final
 
+from evmesh.network.cluster.readiness import log_start
 from evmesh.network.cluster.run_directory import RunDirectory
 
 _ENTRY: Final = re.compile(r"^\S+ INFO +\S+ (console\.log|call failed) (.*)$")
@@ -27,10 +28,10 @@ Explain = Callable[[Any], tuple[str, list[str]]]
 class GrowingLog:
     """The lines that are added to a log file."""
 
-    def __init__(self, path: Path, from_start: bool = False) -> None:
-        """``from_start``: include lines from before."""
+    def __init__(self, path: Path, first_byte: int | None = None) -> None:
+        """``first_byte``: where to begin, by default at the end."""
         self.path = path
-        self._read = 0 if from_start else _size(path)
+        self._read = _size(path) if first_byte is None else first_byte
 
     def new(self) -> list[str]:
         """The complete lines since the last call."""
@@ -51,9 +52,11 @@ class ConsoleLines:
     """Reads the logs of one network's nodes."""
 
     def __init__(self, run: RunDirectory, explain: Explain, from_start: bool = False) -> None:
-        """``from_start``: include entries from before."""
+        """Begins at each node's last start. ``from_start``: include the entries of earlier runs."""
         self._explain = explain
-        self._logs = [GrowingLog(run.log_file(name), from_start) for name in run.node_names()]
+        self._logs = [
+            GrowingLog(run.log_file(name), 0 if from_start else log_start(run, name)) for name in run.node_names()
+        ]
 
     def new(self) -> Iterator[str]:
         """The lines since the last call."""

@@ -50,14 +50,17 @@ def prepare_start(run: RunDirectory, node: str) -> None:
     log.with_name(_LOG_START_FILE).write_text(str(log.stat().st_size if log.exists() else 0), "ascii")
 
 
+def log_start(run: RunDirectory, node: str) -> int:
+    """The size of a node's log at the node's last start."""
+    try:
+        return int(run.log_file(node).with_name(_LOG_START_FILE).read_bytes())
+    except (OSError, ValueError):
+        return 0
+
+
 def _log_tail(run: RunDirectory, node: str) -> list[str]:
     """The last lines that a node has logged since its start."""
-    log = run.log_file(node)
-    try:
-        first_byte = int(log.with_name(_LOG_START_FILE).read_bytes())
-    except (OSError, ValueError):
-        first_byte = 0
-    return tail(log, LOG_TAIL_LINES, first_byte)
+    return tail(run.log_file(node), LOG_TAIL_LINES, log_start(run, node))
 
 
 def read_ready(run: RunDirectory, node: str) -> ReadyLine | None:
