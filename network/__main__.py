@@ -1,4 +1,4 @@
-"""Runs ``evmesh`` and ``python -m evmesh.network``. Handles Ctrl-C before it imports large modules."""
+"""Runs ``evmesh``, ``evmesh-anvil`` and ``python -m evmesh.network``. Handles Ctrl-C before large imports."""
 
 from __future__ import annotations
 
@@ -33,6 +33,11 @@ def main(arguments: Sequence[str] | None = None) -> None:
     exec("")
     atexit.register(gc.freeze)  # or Python would search all objects for garbage before it exits
     sys.exit(code)
+
+
+def anvil() -> None:
+    """Run the program ``evmesh-anvil``, for tools that take the path of anvil and no subcommand."""
+    main(["anvil", "--log-to-stdout", *sys.argv[1:]])
 
 
 def run(words: list[str]) -> int:

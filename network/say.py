@@ -46,7 +46,7 @@ def _replacement(error: UnicodeError) -> tuple[str, int]:
 def say(text: str = "", to: TextIO | None = None, end: str = "\n") -> None:
     """Print a line, to standard output by default. Raises BrokenPipeError if nobody reads it any more."""
     try:
-        print(visible(text), file=to, end=end, flush=True)
+        print(visible(text) + end, file=to, end="", flush=True)  # one write, so that a reader gets whole lines
     except OSError:  # also a closed terminal
         if to is not sys.stderr:
             raise

@@ -9,7 +9,7 @@ from typing import Any, Final
 import click
 
 from evmesh.network.cli.group import Seconds, json_option
-from evmesh.network.cli.output import Output
+from evmesh.network.cli.output import LogOutput, Output
 from evmesh.network.cli.setting_options import artifacts_option
 from evmesh.network.cluster.warm_server import WarmServer
 from evmesh.network.failures import BadInput
@@ -99,6 +99,7 @@ Examples:
 @click.option("--allow-origin", help="Another website that may use all methods; * for all.")
 @click.option("--vhosts", multiple=True, metavar="NAME", help="Also answer under this public host name; * for all.")
 @click.option("-q", "--quiet", "--silent", is_flag=True, help="Print nothing but errors.")
+@click.option("--log-to-stdout", is_flag=True, help="Print only errors and warnings on standard error, as anvil does.")
 @artifacts_option("to show where calls fail")
 @click.option("--order", help="Of transactions in blocks: fees (default), or fifo, as they come.")
 @click.option("--max-transactions", type=int, help="In a block (default: no limit).")
@@ -123,10 +124,11 @@ Examples:
 @click.option("--preserve-historical-states", is_flag=True, hidden=True)
 @click.option("--format-json", is_flag=True, hidden=True)
 @json_option
-def anvil(as_json: bool, format_json: bool, quiet: bool, **flags: Any) -> None:
+def anvil(as_json: bool, format_json: bool, quiet: bool, log_to_stdout: bool, **flags: Any) -> None:
     """Start a development network with the options, methods and banner of anvil.
 
-    It runs until Ctrl-C, and then deletes its files.
+    It runs until Ctrl-C, and then deletes its files. For tools that start anvil themselves there is the program
+    evmesh-anvil: it is this command with --log-to-stdout.
     """
     if flags["mnemonic_random"] is not None and flags["mnemonic"] is not None:
         raise BadInput("--mnemonic and --mnemonic-random exclude each other", "use only one of them")
@@ -137,4 +139,6 @@ def anvil(as_json: bool, format_json: bool, quiet: bool, **flags: Any) -> None:
             # imported here: while this loads, the server loads the node's modules on another core
             from evmesh.network.cli.anvil_steps import run
 
-        run(server, flags, Output(as_json or format_json, quiet=quiet))
+        as_json |= format_json
+        kind = LogOutput if log_to_stdout and not as_json else Output
+        run(server, flags, kind(as_json, quiet=quiet))

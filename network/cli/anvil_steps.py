@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import sys
 import threading
 from contextlib import closing, suppress
 from dataclasses import replace
@@ -28,7 +27,6 @@ from evmesh.network.genesis import FACTORY
 from evmesh.network.manifest import Manifest, NodeManifest
 from evmesh.network.manifest_values import READERS, read_value
 from evmesh.network.provision import begin, funded_accounts
-from evmesh.network.say import say
 from evmesh.node.primitives.hexadecimal import to_data
 
 _OTHER_PORT: Final = "choose another with --port, or let the system choose with --port 0"
@@ -56,10 +54,9 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
     def keep(reason: str) -> None:
         nonlocal keep_files
         keep_files = True
-        # not out.progress, which --quiet turns off: the user must learn that the state file is old
-        say(f"warning: {reason}", sys.stderr)
+        out.alert(f"warning: {reason}")
         if directory.path.exists():
-            say(f"the network's files are kept; continue with: evmesh up --resume --name {directory.name}", sys.stderr)
+            out.alert(f"the network's files are kept; continue with: evmesh up --resume --name {directory.name}")
 
     def set_up() -> None:
         nonlocal loaded
@@ -140,7 +137,7 @@ def _with_first_port(manifest: Manifest, port: int) -> Manifest:
 def _load(
     client: NodeClient, source: Path, target: Path | None, state: dict[str, Any], forked: bool, out: Output
 ) -> None:
-    show = (lambda percent: None) if out.quiet else Progress("state loaded, in percent", None).at
+    show = Progress("state loaded, in percent", None, out.progress).at
     file = state_file.file_at(source)
     left_out: list[str] = []
     try:
@@ -150,9 +147,9 @@ def _load(
     is_replaced = target is not None and state_file.file_at(target).resolve() == file.resolve()
     if left_out and is_replaced:
         left_out.append(f"saving the state replaces {file}; to keep what is left out, copy it now")
-    if is_replaced or not out.quiet:  # even with --quiet, users must learn that they are about to lose data
-        for problem in left_out:
-            say(f"warning: {problem}", sys.stderr)
+    warn = out.alert if is_replaced else out.progress
+    for problem in left_out:
+        warn(f"warning: {problem}")
 
 
 def _write_config(path: Path, network: NetworkFile) -> None:

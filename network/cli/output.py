@@ -90,7 +90,11 @@ class Output:
     def progress(self, text: str) -> None:
         """Print a progress message to standard error."""
         if not self.quiet:
-            say(text, sys.stderr)
+            self.alert(text)
+
+    def alert(self, text: str) -> None:
+        """Print a message to standard error, even with --quiet: the user may lose data."""
+        say(text, sys.stderr)
 
     def table(
         self, columns: Sequence[str], rows: Sequence[Sequence[str]], note: str = "", wrap_text: bool = False
@@ -102,6 +106,21 @@ class Output:
             _print_rich(TerminalTable(columns, rows, wrap_text), note)
             return
         self.lines(plain_table(columns, rows, note))
+
+
+class LogOutput(Output):
+    """Uses the streams as anvil does. Tools such as prool stop it at any error output without the word "Warning"."""
+
+    def progress(self, text: str) -> None:
+        """Print a message to standard output, unless it is a warning."""
+        if text.startswith("warning: "):
+            super().progress(text)
+        else:
+            self.line(text)
+
+    def alert(self, text: str) -> None:
+        """Print a warning to standard error, even with --quiet."""
+        super().alert(f"Warning: {text.removeprefix('warning: ')}")
 
 
 def is_terminal(stream: TextIO) -> bool:

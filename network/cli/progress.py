@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any, Final
 
@@ -15,10 +15,15 @@ from evmesh.node.primitives.visible_text import visible
 LINE_SECONDS: Final = 10.0
 
 
-class Progress:
-    """The progress of some work. ``total``: None if it is unknown."""
+def _on_standard_error(text: str) -> None:
+    say(text, sys.stderr)
 
-    def __init__(self, label: str, total: int | None) -> None:
+
+class Progress:
+    """The progress of some work. ``total``: None if it is unknown. ``show`` prints a line."""
+
+    def __init__(self, label: str, total: int | None, show: Callable[[str], None] = _on_standard_error) -> None:
+        self._show = show
         self._label = label
         self._total = total
         self._spoken = time.monotonic()
@@ -29,7 +34,7 @@ class Progress:
         if now - self._spoken >= LINE_SECONDS:
             self._spoken = now
             of = "" if self._total is None else f" of {self._total}"
-            say(f"{self._label}: {done}{of}{'  ' + note if note else ''}", sys.stderr)
+            self._show(f"{self._label}: {done}{of}{'  ' + note if note else ''}")
 
 
 class _Bar(Progress):

@@ -39,7 +39,7 @@ def _is_our_program() -> bool:
     option, program = ["", "", *started][-2:]  # a program that embeds Python may have none
     if option == "-m":
         return program.partition(".")[0] in ("evmesh", "network", "node")  # the last two are names of format 1
-    return os.path.basename(program) == "evmesh"
+    return os.path.basename(program) in ("evmesh", "evmesh-anvil", "anvil")  # users link the second as anvil
 
 
 if (sys.dont_write_bytecode or not os.access(os.path.dirname(__file__), os.W_OK)) and _is_our_program():
