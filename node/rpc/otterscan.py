@@ -234,7 +234,7 @@ async def get_contract_creator(api: Api, address: Address) -> Json | None:
     if not can_replay(api.backend.chain, number):
         found = await _search_back(api, number, lambda tx: tx.to is None and _receiver(tx) == address)
         return None if found is None else {"hash": to_data(found.hash), "creator": to_data(found.sender)}
-    for trace in (await trace_block(api, number)) or []:
+    for trace in reversed(await trace_block(api, number) or []):  # earlier creations at this address were reverted
         if trace["type"] == "create" and (trace.get("result") or {}).get("address") == to_data(address):
             return {"hash": trace["transactionHash"], "creator": trace["action"]["from"]}
     return None

@@ -1,6 +1,8 @@
 """trace: the calls of transactions as flat lists with their positions in the call tree, as in OpenEthereum.
 
-callTracer's tree ─▶ depth first ─▶ {action, result or error, traceAddress, subtraces, type}, …
+callTracer's tree ─▶ depth first ─▶ {action, result, error, traceAddress, subtraces, type}, …
+
+A reverted call has both an error and a result, as in Erigon and anvil: clients read the reason from its output.
 """
 
 from __future__ import annotations
@@ -11,6 +13,7 @@ from typing import Annotated, Final, TypeAlias
 
 from evmesh.node.evm.tracers.nesting import to_json
 from evmesh.node.evm.tracers.transaction_tracer import Budget, TraceAborted
+from evmesh.node.evm.tracers.words import REVERTED
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.primitives.scalars import Address, Hash32
@@ -34,11 +37,12 @@ from evmesh.node.rpc.trace_parameters import CallTraceConfig, TraceConfig
 from evmesh.node.types.blocks import Block
 
 CALLS: Final = TraceConfig("callTracer")
+_FLAT_CALLS: Final = TraceConfig("callTracer", {"likeOpenEthereum": True})
 _INDEX_BYTES: Final = 8
 """The memory for one index of a call's path."""
 _CREATIONS: Final = ("CREATE", "CREATE2")
 _ERRORS: Final = {
-    "execution reverted": "Reverted",
+    REVERTED: "Reverted",
     "out of gas": "Out of gas",
     "contract creation code storage out of gas": "Out of gas",
     "gas uint64 overflow": "Out of gas",
@@ -58,6 +62,8 @@ def _error(message: str) -> str:
         return "Stack underflow"
     if message.startswith("stack limit reached"):
         return "Out of stack"
+    if message.startswith("precompile failure"):
+        return "Built-in failed"
     return _ERRORS.get(message, message)
 
 
@@ -125,7 +131,7 @@ def _flat_call(call: Json, path: list[int]) -> Json:
         result = {"gasUsed": call["gasUsed"], "output": call.get("output", "0x")}
     if "error" in call:
         answer["error"] = _error(call["error"])
-    else:
+    if call.get("error", REVERTED) == REVERTED:
         answer["result"] = result
     return answer
 
@@ -154,7 +160,9 @@ async def trace_transaction(api: Api, transaction_hash: Hash32) -> list[Json] | 
     if api.backend.chain.transaction_location(transaction_hash) is None:
         return None
     block, position = find_transaction(api, transaction_hash)
-    return await traced_transaction(api, block, position, CALLS, partial(_of_transaction, Budget(), block, position))
+    return await traced_transaction(
+        api, block, position, _FLAT_CALLS, partial(_of_transaction, Budget(), block, position)
+    )
 
 
 @method("trace_block")
@@ -165,7 +173,7 @@ async def trace_block(api: Api, number: BlockNumber) -> list[Json] | None:
         return None
     if block.number == api.backend.chain.first_number:
         return []
-    by_transaction = await traced_block(api, block, CALLS, partial(_of_transaction, Budget(), block))
+    by_transaction = await traced_block(api, block, _FLAT_CALLS, partial(_of_transaction, Budget(), block))
     return [call for calls in by_transaction for call in calls]
 
 
@@ -265,7 +273,9 @@ def _replayed(budget: Budget, tree: Json) -> Json:
 @method("trace_replayTransaction")
 async def replay_transaction(api: Api, transaction_hash: Hash32, kinds: TraceKinds) -> Json:
     """Run a mined transaction again and return its calls."""
-    return await traced_transaction(api, *find_transaction(api, transaction_hash), CALLS, partial(_replayed, Budget()))
+    return await traced_transaction(
+        api, *find_transaction(api, transaction_hash), _FLAT_CALLS, partial(_replayed, Budget())
+    )
 
 
 @method("trace_replayBlockTransactions")
@@ -276,10 +286,10 @@ async def replay_block(api: Api, block: BlockNumber, kinds: TraceKinds) -> list[
     def entry(index: int, tree: Json) -> Json:
         return _replayed(budget, tree) | {"transactionHash": to_data(found.transactions[index].hash)}
 
-    return await traced_block(api, found, CALLS, entry) if found.transactions else []
+    return await traced_block(api, found, _FLAT_CALLS, entry) if found.transactions else []
 
 
 @method("trace_call")
 async def trace_call(api: Api, request: CallArgument, kinds: TraceKinds, block: BlockId = Tag.LATEST) -> Json:
     """Execute a call and return the calls in it."""
-    return await traced_call(api, request, block, CallTraceConfig(CALLS), partial(_replayed, Budget()))
+    return await traced_call(api, request, block, CallTraceConfig(_FLAT_CALLS), partial(_replayed, Budget()))

@@ -35,10 +35,12 @@ _CALL_BYTES: Final = 400
 
 @frozen
 class CallTracerConfig:
-    """geth's options."""
+    """geth's options, and one of evmesh."""
 
     only_top_call: bool = False
     with_log: bool = False
+    like_open_ethereum: bool = False
+    """For trace_*: the outermost call has its own gas, too, and a reverted creation keeps its address."""
 
 
 class CallTracer(TransactionTracer):
@@ -89,7 +91,7 @@ class CallTracer(TransactionTracer):
         self._budget.hold(_CALL_BYTES + 2 * len(data))
         call: Json = {
             "from": to_data(_caller(message)),
-            "gas": hex(self._gas_limit if message.depth == 0 else message.gas),
+            "gas": hex(message.gas if message.depth or self._config.like_open_ethereum else self._gas_limit),
             "gasUsed": "0x0",
             "to": to_data(self._recipient(message)),
             "input": to_data(data),
@@ -183,8 +185,7 @@ class CallTracer(TransactionTracer):
         if self._config.only_top_call and message.depth > 0:
             return
         call = self._open.pop()
-        if message.depth > 0:
-            call["gasUsed"] = hex(_gas_used(message, outcome))
+        call["gasUsed"] = hex(_gas_used(message, outcome))
         self._add_outcome(call, outcome)
         if self._open:
             self._open[-1].setdefault("calls", []).append(call)
@@ -200,7 +201,7 @@ class CallTracer(TransactionTracer):
         if not error:
             return
         call["error"] = error
-        if call["type"].startswith("CREATE"):
+        if call["type"].startswith("CREATE") and not (self._config.like_open_ethereum and isinstance(outcome, Revert)):
             del call["to"]
         if isinstance(outcome, Revert) and output:
             reason = revert_reason(output)
@@ -209,7 +210,8 @@ class CallTracer(TransactionTracer):
 
     def end(self, gas_used: int, outcome: Outcome, host: JournaledState) -> None:
         """Add the gas used in the receipt. Remove the logs of failed calls, and number the others as in the block."""
-        self._root["gasUsed"] = hex(gas_used)
+        if not self._config.like_open_ethereum:
+            self._root["gasUsed"] = hex(gas_used)
         if self._config.with_log:
             _clear_failed_logs(self._root)
             for index, log in enumerate(self._logs, self._first_log_index):

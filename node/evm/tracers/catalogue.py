@@ -53,9 +53,12 @@ def _checksum_tracer(config: Config, budget: Budget) -> TransactionTracer:
 
 
 def _call_tracer(config: Config, budget: Budget) -> TransactionTracer:
-    return CallTracer(
-        CallTracerConfig(only_top_call=_flag(config, "onlyTopCall"), with_log=_flag(config, "withLog")), budget
+    chosen = CallTracerConfig(
+        only_top_call=_flag(config, "onlyTopCall"),
+        with_log=_flag(config, "withLog"),
+        like_open_ethereum=_flag(config, "likeOpenEthereum"),
     )
+    return CallTracer(chosen, budget)
 
 
 def _prestate_tracer(config: Config, budget: Budget) -> TransactionTracer:

@@ -46,5 +46,5 @@ def _halt(halt: Halt) -> str:
     if reason is HaltReason.INITCODE_SIZE_EXCEEDED:
         return f"out of gas: {reason}"  # geth finds this error when it computes the gas
     if reason is HaltReason.PRECOMPILE_FAILURE:
-        return detail or str(reason)
+        return f"{reason}: {detail}" if detail else str(reason)
     return str(reason)

@@ -32,7 +32,7 @@ async def test_calls_creations_and_destructions_have_their_places(devnet: Any, r
     assert (inner["subtraces"], inner["traceAddress"], inner["error"]) == (0, [0], "Reverted")
     assert inner["action"]["callType"] == "call"
     assert inner["action"]["to"] == "0x" + rpc.REVERTER.hex()
-    assert "result" not in inner
+    assert inner["result"]["output"].startswith("0x")
     assert (destruction["type"], destruction["traceAddress"]) == ("suicide", [1])
     assert destruction["action"]["address"] == contract
     for told in (outer, inner, destruction):
@@ -105,3 +105,49 @@ async def test_a_search_pages_across_blocks_and_limits_the_size_of_all_results(d
     monkeypatch.setattr(trace, "Budget", partial(Budget, bytes_max=10_000))
     assert await devnet.ask("trace_filter", {"after": 3}) == everything[3:]
     assert "use fewer blocks or a lower count" in (await devnet.error("trace_filter", {}))["message"]
+
+
+async def test_the_outermost_call_has_no_intrinsic_gas_and_no_refund(devnet: Any) -> None:
+    contract = await deployed(devnet, "60015f55" + "5f5f55")  # sets a slot and clears it again
+    sent = await devnet.send(devnet.signed(to=contract, gas_limit=100_000))
+    await devnet.mine()
+    (call,) = await devnet.ask("trace_transaction", sent)
+    assert int(call["action"]["gas"], 16) == 100_000 - 21_000
+    assert int(call["result"]["gasUsed"], 16) == 3 + 2 + 22_100 + 2 + 2 + 100
+    tree = await devnet.ask("debug_traceTransaction", sent, {"tracer": "callTracer"})
+    receipt = await devnet.ask("eth_getTransactionReceipt", sent)
+    assert (tree["gas"], tree["gasUsed"]) == (hex(100_000), receipt["gasUsed"])
+
+
+REVERTS_WITH_AA = "60aa5f5360015ffd"
+
+
+async def test_a_reverted_call_has_its_data_and_one_that_halts_has_no_result(devnet: Any) -> None:
+    reverting, halting = await deployed(devnet, REVERTS_WITH_AA), await deployed(devnet, "fe")
+    receivers = (reverting, halting, bytes(19) + b"\x09")
+    sent = [await devnet.send(devnet.signed(to=to, gas_limit=100_000)) for to in receivers]
+    await devnet.mine()
+    calls = [(await devnet.ask("trace_transaction", one))[0] for one in sent]
+    assert [(call["error"], call.get("result")) for call in calls] == [
+        ("Reverted", {"gasUsed": "0x10", "output": "0xaa"}),
+        ("Bad instruction", None),
+        ("Built-in failed", None),
+    ]
+
+
+async def test_a_reverted_creation_has_its_data_and_address_but_no_creator(devnet: Any) -> None:
+    # CREATE2 with the call's data as init code, which reverts unless it gets ether
+    factory = await deployed(devnet, "365f5f37" + "5f365f34f5")
+    init = bytes.fromhex("34600c57" + REVERTS_WITH_AA + "5b60015ff3")
+    sent = [await devnet.send(devnet.signed(to=factory, data=init, value=wei, gas_limit=200_000)) for wei in (0, 1)]
+    await devnet.mine()
+    reverted, created = [(await devnet.ask("trace_transaction", one))[1] for one in sent]
+    contract = created["result"]["address"]
+    assert (reverted["error"], reverted["result"]["code"]) == ("Reverted", "0xaa")
+    assert reverted["result"]["address"] == contract
+    assert (await devnet.ask("ots_getContractCreator", contract))["hash"] == sent[1]
+
+
+async def test_the_error_of_a_precompile_says_more_than_its_name(devnet: Any) -> None:
+    error = await devnet.error("eth_call", {"to": "0x" + "09".rjust(40, "0")})
+    assert error["message"] == "precompile failure: BLAKE2F"
