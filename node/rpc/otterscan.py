@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Annotated, Final, TypeVar
 
+from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.contents import Contents
 from evmesh.node.evm.addresses import create_address
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
@@ -28,6 +29,7 @@ T = TypeVar("T")
 API_LEVEL: Final = 8
 PAGE_MAX: Final = 100
 BLOCKS_SEARCHED_MAX: Final = 10_000
+_SKIPPED_MAX: Final = 10_000
 _OPERATIONS: Final = {"CALL": 0, "SELFDESTRUCT": 1, "CREATE": 2, "CREATE2": 3}
 
 
@@ -144,32 +146,48 @@ async def get_block_transactions(api: Api, number: Amount, page: Amount, size: A
 
 
 async def _search(api: Api, account: Address, numbers: range, size: int, newest_first: bool) -> Json:
-    """Search whole blocks until there are ``size`` transactions of the account."""
+    """Search whole blocks until there are ``size`` transactions of the account. Raises RpcError.
+
+    Empty blocks only count for the time limit, because anvil_mine makes very many of them.
+    """
     if not 0 < size <= PAGE_MAX:
         raise invalid_params(f"invalid argument 2: 1 to {PAGE_MAX} transactions a page")
     found: list[tuple[Json, Json]] = []
-    complete = len(numbers) <= BLOCKS_SEARCHED_MAX
-    for number in numbers[:BLOCKS_SEARCHED_MAX]:
-        if len(found) >= size:
-            complete = False
+    searched, deadline = 0, trace_deadline(api)
+    while numbers := await api.trace_lane.run(_skip_empty_blocks, api.backend.chain, numbers):
+        if len(found) >= size or searched >= BLOCKS_SEARCHED_MAX or deadline.passed():
             break
-        header = api.backend.chain.header_by_number(number)
-        if header is None or not header.gas_used:
-            continue
-        chosen = sorted(await _involving(api, account, number), reverse=True)
-        if not chosen:
-            continue
-        block, receipts = Contents(api.blocks.mined(number)), await api.blocks.receipts(header, chosen)
-        for index, receipt in zip(chosen, receipts or (), strict=False):
-            transaction = encoding.mined_transaction(block, index)
-            found.append((transaction, receipt | {"timestamp": to_quantity(header.timestamp)}))
+        found += await _transactions_of(api, account, numbers[0])
+        numbers, searched = numbers[1:], searched + 1
+    if numbers and not found:  # clients ask for the next page by the last transaction, so a page cannot be empty
+        again = numbers.start - numbers.step
+        raise refused(f"the search found nothing and stopped at its limit; continue with block number {again}")
     if not newest_first:
         found.sort(
             key=lambda pair: (int(pair[0]["blockNumber"], 16), int(pair[0]["transactionIndex"], 16)), reverse=True
         )
-    # clients ask for the next page by the last transaction, so without one there is none
-    complete = complete or not found
-    return {"txs": [pair[0] for pair in found], "receipts": [pair[1] for pair in found], "complete": complete}
+    return {"txs": [pair[0] for pair in found], "receipts": [pair[1] for pair in found], "complete": not numbers}
+
+
+def _skip_empty_blocks(chain: Chain, numbers: range) -> range:
+    """The numbers from the first block with transactions on. Skips at most _SKIPPED_MAX, to free the worker thread."""
+    for index, header in enumerate(map(chain.header_by_number, numbers[:_SKIPPED_MAX])):
+        if header is not None and header.gas_used:
+            return numbers[index:]
+    return numbers[_SKIPPED_MAX:]
+
+
+async def _transactions_of(api: Api, account: Address, number: int) -> list[tuple[Json, Json]]:
+    """A block's transactions that involve the account, with their receipts, the last one first."""
+    chosen = sorted(await _involving(api, account, number), reverse=True)
+    if not chosen:
+        return []
+    block = Contents(api.blocks.mined(number))
+    receipts, time = await api.blocks.receipts(block.header, chosen), to_quantity(block.header.timestamp)
+    return [
+        (encoding.mined_transaction(block, index), receipt | {"timestamp": time})
+        for index, receipt in zip(chosen, receipts or (), strict=False)
+    ]
 
 
 async def _involving(api: Api, account: Address, number: int) -> Iterable[int]:

@@ -75,3 +75,21 @@ async def test_transactions_are_found_after_their_states_are_deleted(devnet, rpc
     monkeypatch.setattr("evmesh.node.rpc.otterscan.BLOCKS_SEARCHED_MAX", 3)
     error = await devnet.error("ots_getTransactionBySenderAndNonce", sender, 0)
     assert error["message"].startswith("the transaction is not in blocks 3 to 5")
+
+
+async def test_empty_blocks_do_not_end_a_search(dev, rpc, monkeypatch):
+    monkeypatch.setattr("evmesh.node.rpc.otterscan.BLOCKS_SEARCHED_MAX", 5)
+    await dev.ask("anvil_mine", 7)
+    sent = await pay(dev, rpc, to=CONTRACT)
+    await dev.ask("anvil_mine", 7)
+    assert await found(dev, "Before", CONTRACT) == await found(dev, "After", CONTRACT) == ([sent], True, True)
+
+
+async def test_a_search_that_ends_early_without_a_result_does_not_say_that_there_is_none(dev, rpc, monkeypatch):
+    monkeypatch.setattr("evmesh.node.rpc.otterscan.BLOCKS_SEARCHED_MAX", 2)
+    sent = await pay(dev, rpc, to=CONTRACT)
+    for _ in range(3):
+        await pay(dev, rpc)
+    error = await dev.error("ots_searchTransactionsBefore", CONTRACT, 0, 25)
+    assert error["message"] == "the search found nothing and stopped at its limit; continue with block number 3"
+    assert await found(dev, "Before", CONTRACT, 3) == ([sent], False, True)
