@@ -1,6 +1,6 @@
 """Checks Host headers (against DNS rebinding) and Origin headers (CORS) of requests from browsers.
 
-Programs send no Origin header and may call every method. For web pages:
+Programs may call every method. They send no Origin header, or only their name in it. For web pages:
 
 | configured origins | pages of this machine | configured pages | pages of other sites |
 |---|---|---|---|
@@ -66,6 +66,11 @@ def is_of_this_machine(origin: str) -> bool:
         return False
 
 
+def _is_program_name(origin: str) -> bool:
+    """Whether the origin is one word, as titanoboa sends. A browser only sends a scheme with a host, or "null"."""
+    return origin.isalnum() and origin.lower() != "null"
+
+
 class AccessPolicy:
     """Decides by Host and Origin headers. ``hosts`` and ``origins`` may contain "*"."""
 
@@ -109,7 +114,7 @@ class AccessPolicy:
         return origin is None or "*" in self._origins or self._is_trusted(origin) or _is_same(origin, host)
 
     def _is_trusted(self, origin: str) -> bool:
-        return is_of_this_machine(origin) or origin.lower().rstrip("/") in self._origins
+        return is_of_this_machine(origin) or _is_program_name(origin) or origin.lower().rstrip("/") in self._origins
 
 
 def _is_same(origin: str, host: str | None) -> bool:

@@ -163,6 +163,11 @@ def test_doorkeeper() -> None:
         ("https://localhost.evil.example", False, False),
         ("http://192.168.1.9", False, False),
         ("null", False, False),
+        ("NULL", False, False),
+        ("", False, False),
+        ("file://", False, False),
+        ("chrome-extension://abc", False, False),
+        ("Titanoboa", True, True),
     ],
 )
 def test_who_may_move_accounts_of_a_network_for_development(origin: str | None, default: bool, named: bool) -> None:
