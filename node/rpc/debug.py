@@ -184,7 +184,11 @@ async def debug_trace_stored_block(
     api: Api, block: BlockNumber, config: TraceConfigArgument = STRUCT_LOGS
 ) -> list[Json]:
     """Trace all transactions of a block, in order."""
-    return await traces_of(api, api.blocks.mined(block), config)
+    found = api.blocks.mined(block)
+    if api.backend.ledger is not None and not found.transactions:  # like anvil, also without the parent's state
+        create_tracer(config, trace_deadline(api, config))  # raises for bad options
+        return []
+    return await traces_of(api, found, config)
 
 
 @method("debug_traceBlock")

@@ -1,6 +1,7 @@
-"""Numbers in the forms that anvil takes: with leading zeros, in decimal, or as JSON integers. Also data without 0x.
+"""Numbers in the forms that anvil takes: with leading zeros, in decimal, or as JSON integers.
 
-Development networks take them in all methods. Other networks refuse them, as geth does.
+Also data, hashes and addresses without 0x. Development networks take them in all methods. Other networks refuse them,
+as geth does.
 """
 
 from __future__ import annotations
@@ -20,14 +21,23 @@ from evmesh.node.rpc.call_parameters import (
     state_overrides,
 )
 from evmesh.node.rpc.dev_state import slot
-from evmesh.node.rpc.log_criteria import log_criteria
+from evmesh.node.rpc.log_criteria import (
+    ADDRESSES_MAX,
+    TOPIC_ALTERNATIVES_MAX,
+    TOPIC_POSITIONS_MAX,
+    LogCriteria,
+    log_criteria,
+)
 from evmesh.node.rpc.methods import Method, Parameter
 from evmesh.node.rpc.parameters import (
     Parser,
+    address,
     amount,
+    block_hash,
     block_id,
     block_number,
     data,
+    hash32,
     named,
     quantity,
     quantity64,
@@ -62,15 +72,27 @@ def _with(value: object, change: Callable[[object], object], *names: str) -> obj
 def _of_accounts(value: object) -> object:
     if not isinstance(value, dict) or len(value) > ACCOUNTS_MAX:
         return value
-    return {address: _with(account, _as_hex, "balance", "nonce") for address, account in value.items()}
+    return {name: _with(account, _as_hex, "balance", "nonce") for name, account in value.items()}
 
 
 def _of_block(value: object) -> object:
     return _with(value, _as_hex, *_BLOCK_FIELDS)
 
 
-def _any_data(value: object) -> bytes:
-    return data(f"0x{value}" if isinstance(value, str) and value[:2] not in ("0x", "0X") else value)
+def _with_0x(value: object) -> object:
+    return f"0x{value}" if isinstance(value, str) and value[:2] not in ("0x", "0X") else value
+
+
+def _each(change: Callable[[object], object], most: int) -> Callable[[object], object]:
+    """``change`` for one value, or for each in a list. A longer list than ``most`` stays, for the parser to refuse."""
+    return lambda value: [*map(change, value)] if isinstance(value, list) and len(value) <= most else change(value)
+
+
+def _any_log_criteria(value: object) -> LogCriteria:
+    value = _with(value, _as_block, "fromBlock", "toBlock")
+    value = _with(value, _each(_with_0x, ADDRESSES_MAX), "address", "blockHash")
+    alternatives = _each(_with_0x, TOPIC_ALTERNATIVES_MAX)
+    return log_criteria(_with(value, _each(alternatives, TOPIC_POSITIONS_MAX), "topics"))
 
 
 def _any_call_trace_config(value: object) -> CallTraceConfig:
@@ -81,10 +103,13 @@ _PARSERS: Final[Mapping[Parser, Parser]] = {
     quantity: amount,
     quantity64: lambda value: quantity64(to_quantity(amount(value))),
     storage_key: slot,
-    data: _any_data,
+    data: lambda value: data(_with_0x(value)),
+    address: lambda value: address(_with_0x(value)),
+    hash32: lambda value: hash32(_with_0x(value)),
+    block_hash: lambda value: block_hash(_with_0x(value)),
     block_number: lambda value: block_number(_as_block(value)),
     block_id: lambda value: block_id(_with(_as_block(value), _as_block, "blockNumber")),
-    log_criteria: lambda value: log_criteria(_with(value, _as_block, "fromBlock", "toBlock")),
+    log_criteria: _any_log_criteria,
     state_overrides: lambda value: state_overrides(_of_accounts(value)),
     block_overrides: lambda value: block_overrides(_of_block(value)),
     call_trace_config: _any_call_trace_config,

@@ -75,7 +75,14 @@ class _WithWords(Method):
     def bind(self, params: object) -> list[Any]:
         """The original parameters, then the decoded ones."""
         read = Method.bind(self, params)
-        return [params or [], *read]
+        words = params if isinstance(params, list) else []
+        return [[*map(_as_geth_takes_it, words, read)], *read]
+
+
+def _as_geth_takes_it(word: Any, argument: Any) -> Any:
+    """A hash or an address with 0x, which development networks do not need. Other parameters stay as they are."""
+    value = argument.hash if isinstance(argument, BlockHash) else argument
+    return f"0x{word}" if isinstance(value, bytes) and isinstance(word, str) and len(word) == 2 * len(value) else word
 
 
 def _with_block(words: list[Any], at: int, block: BlockId) -> list[Any]:

@@ -266,6 +266,8 @@ def test_the_other_chain_answers_about_its_blocks_up_to_the_pinned_one(start_net
         wanted = there.rpc(*question)
         assert wanted
         assert node.rpc(*question) == wanted, question
+    assert node.rpc("eth_getTransactionReceipt", old["transactionHash"][2:]) == old
+    assert node.rpc("eth_getHeaderByHash", old["blockHash"][2:])["number"] == old["blockNumber"]
     criteria = {"fromBlock": "0x1", "toBlock": old["blockNumber"], "address": token, "topics": old["logs"][0]["topics"]}
     assert node.rpc("eth_getFilterLogs", node.rpc("eth_newFilter", criteria)) == old["logs"]
     for question in questions(later)[0]:
