@@ -37,7 +37,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
 
 def anvil() -> None:
     """Run the program ``evmesh-anvil``, for tools that take the path of anvil and no subcommand."""
-    main(["anvil", "--log-to-stdout", *sys.argv[1:]])
+    main(["anvil", "--for-tools", *sys.argv[1:]])
 
 
 def run(words: list[str]) -> int:

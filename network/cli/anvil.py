@@ -99,7 +99,9 @@ Examples:
 @click.option("--allow-origin", help="Another website that may use all methods; * for all.")
 @click.option("--vhosts", multiple=True, metavar="NAME", help="Also answer under this public host name; * for all.")
 @click.option("-q", "--quiet", "--silent", is_flag=True, help="Print nothing but errors.")
-@click.option("--log-to-stdout", is_flag=True, help="Print only errors and warnings on standard error, as anvil does.")
+@click.option(
+    "--for-tools", is_flag=True, help="Print messages on standard output, and delete networks that tools have killed."
+)
 @artifacts_option("to show where calls fail")
 @click.option("--order", help="Of transactions in blocks: fees (default), or fifo, as they come.")
 @click.option("--max-transactions", type=int, help="In a block (default: no limit).")
@@ -124,11 +126,11 @@ Examples:
 @click.option("--preserve-historical-states", is_flag=True, hidden=True)
 @click.option("--format-json", is_flag=True, hidden=True)
 @json_option
-def anvil(as_json: bool, format_json: bool, quiet: bool, log_to_stdout: bool, **flags: Any) -> None:
+def anvil(as_json: bool, format_json: bool, quiet: bool, **flags: Any) -> None:
     """Start a development network with the options, methods and banner of anvil.
 
     It runs until Ctrl-C, and then deletes its files. For tools that start anvil themselves there is the program
-    evmesh-anvil: it is this command with --log-to-stdout.
+    evmesh-anvil: it is this command with --for-tools.
     """
     if flags["mnemonic_random"] is not None and flags["mnemonic"] is not None:
         raise BadInput("--mnemonic and --mnemonic-random exclude each other", "use only one of them")
@@ -140,5 +142,5 @@ def anvil(as_json: bool, format_json: bool, quiet: bool, log_to_stdout: bool, **
             from evmesh.network.cli.anvil_steps import run
 
         as_json |= format_json
-        kind = LogOutput if log_to_stdout and not as_json else Output
+        kind = LogOutput if flags["for_tools"] and not as_json else Output
         run(server, flags, kind(as_json, quiet=quiet))

@@ -19,8 +19,8 @@ from evmesh.network.client import NodeClient, RpcError
 from evmesh.network.cluster import chain_setup, leftovers, port_holders, ports
 from evmesh.network.cluster.newest_state import save_newest_state
 from evmesh.network.cluster.observer import paused_nodes
-from evmesh.network.cluster.process import record_of
-from evmesh.network.cluster.run_directory import NetworkFile, RunDirectory
+from evmesh.network.cluster.process import ProcessRecord, record_of
+from evmesh.network.cluster.run_directory import NetworkFile, RunDirectory, all_runs
 from evmesh.network.cluster.warm_server import WarmServer
 from evmesh.network.failures import BadInput, Busy, Failure
 from evmesh.network.genesis import FACTORY
@@ -45,6 +45,8 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
         out.progress("warning: --preserve-historical-states has no effect; only the latest state is saved")
     if target is not None and not target.parent.is_dir():
         out.progress(f"warning: there is no folder {target.parent}; make it, or the state cannot be saved there")
+    if flags["for_tools"]:
+        _remove_killed_networks()
     directory = begin(manifest, report=out.progress)
     needs_setup = flags["no_create2"] or (source, flags["base_fee"], flags["timestamp"]) != (None, None, None)
     saver: threading.Thread | None = None
@@ -60,6 +62,8 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
 
     def set_up() -> None:
         nonlocal loaded
+        if flags["for_tools"] and target is None:
+            directory.disposable_file.touch()
         if not needs_setup:
             return
         with chain_setup.setting_up(directory) as client:
@@ -101,7 +105,9 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
             keep(f"the state could not be written to {target}: {str(error) or 'interrupted'}")
 
     def clean_up() -> None:
-        if not directory.running() and not keep_files:
+        if keep_files:
+            directory.disposable_file.unlink(missing_ok=True)
+        elif not directory.running():
             directory.remove()
 
     with interrupts.BeforeTermination(clean_up):
@@ -121,6 +127,16 @@ def run(server: WarmServer, flags: dict[str, Any], out: Output) -> None:
             if prepared and not ending.is_set():  # nobody has told this command to stop
                 keep("the nodes have ended" + (f", so the state was not written to {target}" if target else ""))
             clean_up()
+
+
+def _remove_killed_networks() -> None:
+    """Some tools end anvil with SIGKILL, even after each test, so this command cannot delete its own network."""
+    for killed in all_runs():
+        with suppress(Failure, OSError):  # a parallel start may be deleting it, too
+            owner = ProcessRecord.read(killed.anvil_file) if killed.disposable_file.exists() else None
+            if owner is not None and not owner.alive and not killed.running():
+                leftovers.clear(killed)
+                killed.remove()
 
 
 def _with_first_port(manifest: Manifest, port: int) -> Manifest:

@@ -46,6 +46,7 @@ def prepare_start(run: RunDirectory, node: str) -> None:
     """Delete the ready line of a node's previous run, and note where the log of its next run begins."""
     run.require_node_dir(node)
     run.output_file(node).unlink(missing_ok=True)
+    run.disposable_file.unlink(missing_ok=True)  # a user who starts a node again wants to keep the network
     log = run.log_file(node)
     log.with_name(_LOG_START_FILE).write_text(str(log.stat().st_size if log.exists() else 0), "ascii")
 

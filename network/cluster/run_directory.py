@@ -14,6 +14,7 @@ one.
     remote/                 the process that fetches another chain's state: source.json (URLs, mode 0600), facts/
     stopped                 exists if a user has stopped the whole network
     anvil.json              the pid and start time of ``evmesh anvil``, if that command runs the network
+    disposable              exists if the next ``evmesh-anvil`` may delete the network once it has stopped
     violation.json          the broken rule, if there is one
     .*.lock n0/lock         empty files whose locks make commands take turns
     .sender-*.node          the node that got the last transaction of an account
@@ -180,6 +181,11 @@ class RunDirectory:
     def anvil_file(self) -> Path:
         """The process record of ``evmesh anvil``."""
         return self.path / "anvil.json"
+
+    @property
+    def disposable_file(self) -> Path:
+        """Exists if ``evmesh-anvil`` has started the network without a file for its state, and nobody since."""
+        return self.path / "disposable"
 
     def node_dir(self, node: str) -> Path:
         """The directory of a node."""

@@ -10,6 +10,9 @@ from pathlib import Path
 import pytest
 
 from evmesh.network.client import NodeClient, RpcError
+from evmesh.network.cluster.process import kill_all, wait_gone
+from evmesh.network.cluster.run_directory import RunDirectory
+from evmesh.network.patience import patient
 from tests.cluster.anvil_command import OTHER, anvil
 from tests.npm import MODULES
 
@@ -79,6 +82,45 @@ def test_json_is_alone_on_standard_output(shell):
     done = subprocess.run(command, capture_output=True, text=True, env=shell.environment)
     assert "rome" in json.loads(done.stdout)["error"]["message"]
     assert done.stderr.startswith("note: ")
+
+
+def killed_network(shell, *words):
+    """The directory of a network whose program has ended by SIGKILL, as Brownie and web3-ethereum-defi do it."""
+    with launched(shell, *words) as (process, _, _):
+        run = RunDirectory((shell.state / "evmesh" / "latest").resolve())
+        nodes = list(run.running().values())
+        process.kill()
+    assert not wait_gone(nodes, patient(20))
+    return run
+
+
+def test_the_next_start_deletes_a_killed_network_but_not_a_running_one(shell):
+    with launched(shell) as (_, client, _):
+        killed = killed_network(shell)
+        assert killed.path.exists()
+        with launched(shell):
+            assert not killed.path.exists()
+            assert [network["state"] for network in shell.json("ls")].count("running") == 2
+        assert client.call("evm_mine") == "0x0"
+
+
+def test_a_killed_network_stays_if_a_user_may_want_its_state(shell, tmp_path):
+    unsaved = killed_network(shell, "--dump-state", tmp_path / "state.json")
+    resumed = killed_network(shell)
+    shell.json("up", "-d", "--resume", "--name", resumed.name)
+    shell.json("down", resumed.name)
+    saved = killed_network(shell)
+    shell.json("snapshot", "save", "copy.tar.gz", "--network", saved.name)
+    shell.json("snapshot", "load", "copy.tar.gz", "--name", "copy", "--port", "0", "--p2p-port", "0")
+    shell.run("down", "copy")
+    with launched(shell) as (process, _, _):
+        crashed = RunDirectory((shell.state / "evmesh" / "latest").resolve())
+        kill_all(crashed.running().values())
+        assert "files are kept" in process.communicate()[1]
+    with launched(shell):
+        names = {network["name"] for network in shell.json("ls")}
+    assert names >= {unsaved.name, resumed.name, "copy", crashed.name}
+    assert not saved.path.exists()
 
 
 PROOL = """
