@@ -36,6 +36,7 @@ PROGRAMS = [
     own_program("evmesh.network.cluster.fork_server"),
     [sys.executable, "-m", "evmesh.network", "up", "--help"],
     [str(COMMAND), "up", "--help"],
+    [f"{COMMAND}-anvil", "--help"],
 ]
 
 
@@ -65,7 +66,7 @@ def compiled_by(command: list[str], environment: dict[str, str]) -> set[str]:
     return {path.relative_to(package).as_posix() for path in paths if package in path.parents}
 
 
-@pytest.mark.parametrize("command", PROGRAMS, ids=["child", "module", "command"])
+@pytest.mark.parametrize("command", PROGRAMS, ids=["child", "module", "command", "evmesh-anvil"])
 def test_the_second_start_compiles_nothing(command: list[str], environment: dict[str, str]) -> None:
     if not Path(command[0]).exists():
         pytest.skip("the command is not installed beside this Python")
