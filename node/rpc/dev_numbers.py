@@ -1,7 +1,7 @@
 """Numbers in the forms that anvil takes: with leading zeros, in decimal, or as JSON integers.
 
-Also data, hashes and addresses without 0x. Development networks take them in all methods. Other networks refuse them,
-as geth does.
+Development networks take them in all methods. They also take data, hashes and addresses without 0x: as a parameter, in
+the plain fields of a call, and in a log filter. Other networks refuse all of these, as geth does.
 """
 
 from __future__ import annotations
