@@ -93,7 +93,7 @@ class Output:
             self.alert(text)
 
     def alert(self, text: str) -> None:
-        """Print a message to standard error, even with --quiet: the user may lose data."""
+        """Print a message to standard error, even with --quiet."""
         say(text, sys.stderr)
 
     def table(
@@ -109,7 +109,7 @@ class Output:
 
 
 class LogOutput(Output):
-    """Uses the streams as anvil does. Tools such as prool stop it at any error output without the word "Warning"."""
+    """Prints messages to standard output, as anvil does: prool stops anvil at any error output but a "Warning"."""
 
     def progress(self, text: str) -> None:
         """Print a message to standard output, unless it is a warning."""

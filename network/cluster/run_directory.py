@@ -184,7 +184,7 @@ class RunDirectory:
 
     @property
     def disposable_file(self) -> Path:
-        """Exists if ``evmesh-anvil`` has started the network without a file for its state, and nobody since."""
+        """Exists if ``evmesh-anvil`` has started the network without a state file, until a node is started again."""
         return self.path / "disposable"
 
     def node_dir(self, node: str) -> Path:

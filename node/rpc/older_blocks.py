@@ -76,11 +76,11 @@ class _WithWords(Method):
         """The original parameters, then the decoded ones."""
         read = Method.bind(self, params)
         words = params if isinstance(params, list) else []
-        return [[*map(_as_geth_takes_it, words, read)], *read]
+        return [[*map(_with_0x, words, read)], *read]
 
 
-def _as_geth_takes_it(word: Any, argument: Any) -> Any:
-    """A hash or an address with 0x, which development networks do not need. Other parameters stay as they are."""
+def _with_0x(word: Any, argument: Any) -> Any:
+    """Add the 0x that a hash or an address lacks, because the other chain may need it."""
     value = argument.hash if isinstance(argument, BlockHash) else argument
     return f"0x{word}" if isinstance(value, bytes) and isinstance(word, str) and len(word) == 2 * len(value) else word
 

@@ -19,7 +19,8 @@ from evmesh.node.rpc.debug import find_transaction, trace_deadline, traced_trans
 from evmesh.node.rpc.errors import invalid_params, refused
 from evmesh.node.rpc.methods import Json, block_method, method
 from evmesh.node.rpc.parameters import Amount, BlockId, Tag, amount_or_tag
-from evmesh.node.rpc.trace import CALLS, depth_first, sender_and_receiver, trace_block
+from evmesh.node.rpc.trace import depth_first, sender_and_receiver, trace_block
+from evmesh.node.rpc.trace_parameters import TraceConfig
 from evmesh.node.state.account import EMPTY_ACCOUNT
 from evmesh.node.state.view import StateView
 from evmesh.node.types.transactions import Transaction
@@ -30,6 +31,7 @@ API_LEVEL: Final = 8
 PAGE_MAX: Final = 100
 BLOCKS_SEARCHED_MAX: Final = 10_000
 _SKIPPED_MAX: Final = 10_000
+_CALLS: Final = TraceConfig("callTracer")
 _OPERATIONS: Final = {"CALL": 0, "SELFDESTRUCT": 1, "CREATE": 2, "CREATE2": 3}
 
 
@@ -52,7 +54,7 @@ def _is_contract(address: Address, view: StateView) -> bool:
 
 
 async def _from_calls(api: Api, transaction_hash: Hash32, shape: Callable[[Json], T]) -> T:
-    return await traced_transaction(api, *find_transaction(api, transaction_hash), CALLS, shape)
+    return await traced_transaction(api, *find_transaction(api, transaction_hash), _CALLS, shape)
 
 
 @method("ots_traceTransaction")
@@ -148,7 +150,7 @@ async def get_block_transactions(api: Api, number: Amount, page: Amount, size: A
 async def _search(api: Api, account: Address, numbers: range, size: int, newest_first: bool) -> Json:
     """Search whole blocks until there are ``size`` transactions of the account. Raises RpcError.
 
-    Empty blocks only count for the time limit, because anvil_mine makes very many of them.
+    BLOCKS_SEARCHED_MAX does not count the empty blocks that are skipped, because anvil_mine makes very many of them.
     """
     if not 0 < size <= PAGE_MAX:
         raise invalid_params(f"invalid argument 2: 1 to {PAGE_MAX} transactions a page")
@@ -170,7 +172,7 @@ async def _search(api: Api, account: Address, numbers: range, size: int, newest_
 
 
 def _skip_empty_blocks(chain: Chain, numbers: range) -> range:
-    """The numbers from the first block with transactions on. Skips at most _SKIPPED_MAX, to free the worker thread."""
+    """Remove the empty blocks at the start of the range: at most _SKIPPED_MAX, so that other traces get a turn."""
     for index, header in enumerate(map(chain.header_by_number, numbers[:_SKIPPED_MAX])):
         if header is not None and header.gas_used:
             return numbers[index:]

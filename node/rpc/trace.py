@@ -36,7 +36,6 @@ from evmesh.node.rpc.parameters import (
 from evmesh.node.rpc.trace_parameters import CallTraceConfig, TraceConfig
 from evmesh.node.types.blocks import Block
 
-CALLS: Final = TraceConfig("callTracer")
 _FLAT_CALLS: Final = TraceConfig("callTracer", {"likeOpenEthereum": True})
 _INDEX_BYTES: Final = 8
 """The memory for one index of a call's path."""
@@ -131,7 +130,7 @@ def _flat_call(call: Json, path: list[int]) -> Json:
         result = {"gasUsed": call["gasUsed"], "output": call.get("output", "0x")}
     if "error" in call:
         answer["error"] = _error(call["error"])
-    if call.get("error", REVERTED) == REVERTED:
+    if call.get("error") in (None, REVERTED):
         answer["result"] = result
     return answer
 

@@ -40,7 +40,7 @@ class CallTracerConfig:
     only_top_call: bool = False
     with_log: bool = False
     like_open_ethereum: bool = False
-    """For trace_*: the outermost call has its own gas, too, and a reverted creation keeps its address."""
+    """For trace_*: the outermost call has no intrinsic gas or refund, and a reverted creation keeps its address."""
 
 
 class CallTracer(TransactionTracer):

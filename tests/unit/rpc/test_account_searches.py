@@ -79,6 +79,7 @@ async def test_transactions_are_found_after_their_states_are_deleted(devnet, rpc
 
 async def test_empty_blocks_do_not_end_a_search(dev, rpc, monkeypatch):
     monkeypatch.setattr("evmesh.node.rpc.otterscan.BLOCKS_SEARCHED_MAX", 5)
+    monkeypatch.setattr("evmesh.node.rpc.otterscan._SKIPPED_MAX", 4)
     await dev.ask("anvil_mine", 7)
     sent = await pay(dev, rpc, to=CONTRACT)
     await dev.ask("anvil_mine", 7)
