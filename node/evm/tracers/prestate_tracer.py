@@ -12,6 +12,7 @@ from typing import Final
 from evmesh.node.crypto.hashes import EMPTY_KECCAK
 from evmesh.node.evm.addresses import create2_address, create_address, delegation_target
 from evmesh.node.evm.frame import Frame
+from evmesh.node.evm.message import Message
 from evmesh.node.evm.opcodes import Opcode
 from evmesh.node.evm.outcome import Outcome
 from evmesh.node.evm.tracers.transaction_tracer import Budget, Json, TransactionStart, TransactionTracer
@@ -66,21 +67,25 @@ class PrestateTracer(TransactionTracer):
         self._config = config
         self._budget = budget
         self._before: dict[Address, _Before] = {}
-        self._deleted: dict[Address, bool] = {}
         self._result: Json = {}
+        self._host: JournaledState | None = None
 
     def begin(self, start: TransactionStart) -> None:
         """Start a new trace, and read the accounts that the transaction itself accesses."""
         self._before = {}
-        self._deleted = {}
         self._result = {}
-        host = start.host
+        host = self._host = start.host
         if not start.is_create:
             delegate = delegation_target(host.code(start.target))
             if delegate is not None:
                 self._read(host, delegate)
         for address in (start.sender, start.target, start.coinbase, *start.authorities):
             self._read(host, address)
+
+    def enter(self, message: Message) -> None:
+        """Read the account whose code the transaction runs: one of its own authorizations can have named it."""
+        if message.depth == 0 and self._host is not None:
+            self._read(self._host, message.code_address)
 
     def step(self, frame: Frame, opcode: int) -> None:
         """Read the accounts and slots that the instruction accesses."""
@@ -95,8 +100,6 @@ class PrestateTracer(TransactionTracer):
         elif opcode in _ACCOUNTS:
             if size >= 1:
                 self._read(host, word_to_address(stack[-1]))
-                if opcode == Opcode.SELFDESTRUCT:
-                    self._deleted[frame.address] = True
         elif opcode in _CALLS:
             if size >= 5:
                 called = word_to_address(stack[-2])
@@ -145,7 +148,7 @@ class PrestateTracer(TransactionTracer):
         pre: Json = {}
         post: Json = {}
         for address, before in self._before.items():
-            if address in self._deleted:
+            if host.is_destroyed(address) and not host.account_exists(address):  # with EIP-8246 a balance stays
                 changed = dict(before.storage)
             else:
                 after, changed = self._after(address, before, host)

@@ -8,6 +8,7 @@ import orjson
 import pytest
 
 from evmesh.node.crypto.hashes import keccak256
+from evmesh.node.evm.addresses import create_address
 from evmesh.node.evm.opcodes import Opcode
 from evmesh.node.evm.tracers.catalogue import TracerError, make_tracer
 from evmesh.node.evm.tracers.transaction_tracer import Budget, TraceAborted, TransactionTracer
@@ -326,6 +327,7 @@ def test_prestate_shows_authorities(world: World) -> None:
     before = traced(world, "prestateTracer", tx)
     assert before[hexed(SENDERS[1])].keys() == {"balance", "storage"}
     assert before[hexed(SENDERS[1])]["balance"] == hex(10 * 10**18)
+    assert before[hexed(CHILD)]["code"] == hexed(CODES[CHILD])
     post = traced(world, "prestateTracer", tx, diffMode=True)["post"]
     assert post[hexed(SENDERS[1])]["code"] == "0xef0100" + CHILD.hex()
 
@@ -337,11 +339,19 @@ def test_prestate_shows_authorities_that_nobody_calls(world: World) -> None:
     assert difference["post"][hexed(SENDERS[1])]["nonce"] == 1
 
 
-def test_a_destroyed_account_has_no_state_after(world: World) -> None:
+def test_an_old_contract_survives_its_destruction(world: World) -> None:
     difference = traced(world, "prestateTracer", to(DESTROYED), diffMode=True)
     assert difference["pre"][hexed(DESTROYED)]["balance"] == "0x5"
-    assert hexed(DESTROYED) not in difference["post"]
+    assert difference["post"][hexed(DESTROYED)] == {"balance": "0x0"}
     assert difference["post"][hexed(NOBODY)]["balance"] == "0x5"
+
+
+def test_a_destroyed_account_has_no_state_after(world: World) -> None:
+    address = create_address(SENDERS[0], 1)
+    funding, creation = to(address, value=5), to(None, nonce=1, data=CODES[DESTROYED])
+    difference = traced(world, "prestateTracer", funding, creation, diffMode=True)
+    assert difference["pre"][hexed(address)] == {"balance": "0x5"}
+    assert hexed(address) not in difference["post"]
 
 
 def test_a_refused_destruction_is_no_call(world: World) -> None:
