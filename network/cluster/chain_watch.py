@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from evmesh.network.client import NodeClient, NodeUnreachable, RpcError, ask_all
 from evmesh.network.cluster.fault_board import Board, read_board
-from evmesh.network.cluster.observer import clients_of
+from evmesh.network.cluster.observer import clients_of, ms_until_free_slot
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.cluster.supply_check import check_supply, worth_checking
 from evmesh.network.failures import Failure
@@ -79,6 +79,9 @@ class _Answer:
     """Addresses that the node votes with."""
     waiting: bool | None = None
     """Whether the node has something to decide; None if the network makes blocks at regular times."""
+    slots_per_epoch: int = 0
+    waits_for_clock: bool = False
+    """The node's head, or the genesis block, is in the future."""
 
 
 class ChainWatch:
@@ -104,7 +107,9 @@ class ChainWatch:
         self._by_decisions = False
         """Whether the network makes blocks on demand. Its chain can then return to earlier blocks; decisions stay."""
         self.idle = False
-        """Blocks come on demand, and no node has anything to decide."""
+        """No block is due: blocks come on demand and nothing is to decide, or a node waits for its clock."""
+        self.slots_per_epoch = 0
+        """0 without epochs, and until a node has answered."""
 
     @property
     def checks(self) -> int:
@@ -141,7 +146,9 @@ class ChainWatch:
         answers = ask_all(asked, _ask)
         answering = [answer for answer in answers if isinstance(answer, _Answer)]
         self._by_decisions = any(answer.waiting is not None for answer in answering)
-        self.idle = self._by_decisions and not any(answer.waiting for answer in answering)
+        no_demand = self._by_decisions and not any(answer.waiting for answer in answering)
+        self.idle = no_demand or any(answer.waits_for_clock for answer in answering)
+        self.slots_per_epoch = max((answer.slots_per_epoch for answer in answering), default=self.slots_per_epoch)
         for client, answer in zip(asked, answers, strict=True):
             if isinstance(answer, _Answer):
                 self._heights[client.name] = answer.head.number
@@ -332,15 +339,18 @@ def _ask(client: NodeClient) -> _Answer | None:
     try:
         if status.get("role") == "joining":
             return None  # during fast sync it has no chain, and it will skip the blocks before its state
-        evidence = status.get("consensus", {}).get("evidence") or []
+        consensus = status.get("consensus", {})
+        evidence, slot_ms = consensus.get("evidence") or [], int(consensus.get("slotMs", 0))
         decided = status.get("decided")
         return _Answer(
             Mark.read(decided or status["head"]),
             Mark.read(decided or status["safe"]),
             Mark.read(decided or status["finalized"]),
             [(str(entry["validator"]).lower(), str(entry["kind"])) for entry in evidence],
-            tuple(str(key).lower() for key in status.get("consensus", {}).get("keys") or ()),
+            tuple(str(key).lower() for key in consensus.get("keys") or ()),
             None if decided is None else bool(decided["waiting"]),
+            int(consensus.get("slotsPerEpoch", 0)),
+            ms_until_free_slot(consensus, slot_ms) > slot_ms,
         )
     except (KeyError, ValueError, TypeError, AttributeError) as error:
         raise Failure(f"{client.name}: evmesh_status cannot be read: {error!r}") from None

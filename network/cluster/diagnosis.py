@@ -12,6 +12,7 @@ from dataclasses import asdict
 from typing import Any, Final
 
 from evmesh.network.cluster.causes import Cause, causes_of, spoiling, with_active_faults
+from evmesh.network.cluster.observer import ms_until_free_slot
 from evmesh.network.cluster.reports import NodeReport, Reports, braced, listed
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.types.engines import BFT, INSTANT, POS
@@ -253,7 +254,7 @@ def _pos_stalled(reports: Reports) -> Answer:
 
 def _clocks_behind_head(reports: Reports) -> Answer | None:
     """The answer if all nodes must wait for their clocks, because a block needs a later slot than its parent."""
-    wait_ms = min(_ms_until_free_slot(reports, report.consensus) for report in reports.answering)
+    wait_ms = min(ms_until_free_slot(report.consensus, reports.block_time_ms) for report in reports.answering)
     if wait_ms <= _patience_ms(reports):
         return None
     best, names = reports.best, tuple(report.name for report in reports.answering)
@@ -267,13 +268,6 @@ def _clocks_behind_head(reports: Reports) -> Answer | None:
         causes = [Cause(names, "the genesis timestamp is in the future", remedy=remedy)]
     ahead = f"the timestamp of #{best.number('head')} is ahead of the nodes' clocks"
     return Answer(False, f"No block can come for {_seconds(wait_ms)}: {ahead}.", causes=tuple(causes), pace="stopped")
-
-
-def _ms_until_free_slot(reports: Reports, facts: Mapping[str, Any]) -> int:
-    """The time until the slot after that of a node's head; negative if that slot has begun."""
-    slot = int(facts.get("slot", 0))
-    slots_ahead = int((facts.get("head") or {}).get("slot", slot)) - slot
-    return int(facts.get("nextSlotInMs", 0)) + slots_ahead * reports.block_time_ms
 
 
 def _usual_gap(reports: Reports, unheard: Iterable[str]) -> int:

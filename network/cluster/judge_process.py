@@ -44,7 +44,8 @@ PRIORITY: Final = 5
 
 PROGRESS_SECONDS: Final = 60.0
 PROGRESS_BLOCKS: Final = 20
-"""A complete network without faults finalizes something within a minute and twenty block times."""
+PROGRESS_EPOCHS: Final = 10
+"""A complete network without faults finalizes something within a minute and 20 blocks, or 10 epochs if that is more."""
 DEEP_REORG_BLOCKS: Final = 128
 """If a node loses more blocks than this between two looks, it has left a long branch and must catch up again."""
 
@@ -53,7 +54,7 @@ class Progress:
     """Checks that a network without faults makes progress."""
 
     def __init__(self, bound_seconds: float) -> None:
-        self._bound_seconds = bound_seconds
+        self.bound_seconds = bound_seconds
         self._since: float | None = None
         self._finalized = -1
         self._behind = self._least_behind = 0
@@ -71,7 +72,7 @@ class Progress:
             self._since = None
         elif self._since is None or finalized != self._finalized or behind < self._least_behind:
             self._since, self._finalized, self._least_behind = now, finalized, behind
-        elif now - self._since > self._bound_seconds:
+        elif now - self._since > self.bound_seconds:
             raise InvariantViolated(
                 Invariant.PROGRESS,
                 f"all nodes run without faults, but no block became final after #{finalized} "
@@ -88,8 +89,7 @@ def watch(run: RunDirectory) -> int:
     network = run.network()
     pause = min(max(network.block_time_ms / 1000, LOOK_SECONDS[0]), LOOK_SECONDS[1])
     judge = ChainWatch(run)
-    bound = PROGRESS_SECONDS + PROGRESS_BLOCKS * network.block_time_ms / 1000
-    progress = None if ENGINES[network.engine].alone else Progress(bound)
+    progress = None if ENGINES[network.engine].alone else Progress(PROGRESS_SECONDS)
     last_seen = time.monotonic()
     complained = ""
     try:
@@ -102,6 +102,8 @@ def watch(run: RunDirectory) -> int:
                     say(f"cannot judge: {failure.message}", sys.stderr)
             running = run.running()
             if progress is not None:
+                blocks = max(PROGRESS_BLOCKS, PROGRESS_EPOCHS * judge.slots_per_epoch)
+                progress.bound_seconds = PROGRESS_SECONDS + blocks * network.block_time_ms / 1000
                 # nodes that lost their disk do not vote for a while, so the network may stop
                 whole = len(running) == len(network.nodes) and not read_board(run.path).faults and not flaws_of(run)
                 whole = whole and not judge.idle and not any(record.paused for record in running.values())

@@ -209,3 +209,10 @@ def _read_at(
     block = client.block(height)
     values = tuple(client.eth_call(to, data, height) for to, data in calls)
     return block["hash"], block["stateRoot"], values
+
+
+def ms_until_free_slot(consensus: Mapping[str, Any], slot_ms: int) -> int:
+    """The time until the slot after that of a node's head; negative if that slot has begun. 0 without slots."""
+    slot = int(consensus.get("slot", 0))
+    slots_ahead = int((consensus.get("head") or {}).get("slot", slot)) - slot
+    return int(consensus.get("nextSlotInMs", 0)) + slots_ahead * slot_ms

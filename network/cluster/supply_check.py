@@ -2,7 +2,7 @@
 
 The prestate tracer with diffMode returns all changed balances. Their sum must be minus base fee times paid gas. The
 check uses one small block every few seconds, each time on another node, because tracing executes the block again, and
-much more slowly.
+much more slowly. SELFDESTRUCT can also burn ether, so a block with it may lose more.
 """
 
 from __future__ import annotations
@@ -43,6 +43,8 @@ def check_supply(client: NodeClient, block: BlockFacts) -> bool:
     paid = int(receipts[-1]["cumulativeGasUsed"], 16) if receipts else 0
     burnt = int(header.get("baseFeePerGas") or "0x0", 16) * paid
     changed = sum(change_of(trace["result"]) for trace in traces)
+    if changed < -burnt and _may_destroy(client, block):
+        return False
     if changed != -burnt:
         raise InvariantViolated(
             Invariant.SUPPLY,
@@ -50,6 +52,15 @@ def check_supply(client: NodeClient, block: BlockFacts) -> bool:
             f"and {-burnt} is what its transactions burn",
         )
     return True
+
+
+def _may_destroy(client: NodeClient, block: BlockFacts) -> bool:
+    """Whether a transaction of the block executes SELFDESTRUCT. True if the node cannot tell."""
+    try:
+        traces = client.batch([("trace_transaction", ["0x" + one.hex()]) for one in block.transactions])
+    except RpcError:
+        return True
+    return any(call["type"] == "suicide" for calls in traces for call in calls or ())
 
 
 def change_of(diff: Mapping[str, Any]) -> int:

@@ -5,7 +5,9 @@ import pickle
 import subprocess
 import sys
 import threading
+import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from types import SimpleNamespace
 
 import pytest
 
@@ -49,6 +51,8 @@ class Talker:
         self.convicted = []
         self.traces = []
         self.keys = None
+        self.slots = {}
+        self.calls = [{"type": "call"}]
         self.role = "validator"
         self.lowest = 0
         self.batches = []
@@ -96,6 +100,7 @@ class Talker:
                     "consensus": {
                         "evidence": [{"validator": one, "kind": "double vote"} for one in self.convicted],
                         "keys": self.keys,
+                        **self.slots,
                     },
                 }
             case "evmesh_stateRoots":
@@ -106,6 +111,8 @@ class Talker:
                 (told,) = [one for one in self.blocks if one["hash"] == parameters[0]]
                 burnt = {"payer": {"balance": hex(7 * int(told["gasUsed"], 16))}}
                 return self.traces or [{"result": {"pre": burnt, "post": {}}}]
+            case "trace_transaction":
+                return self.calls
             case "eth_getBlockReceipts":
                 (told,) = [one for one in self.blocks if one["hash"] == parameters[0]]
                 return [{"cumulativeGasUsed": told["gasUsed"]}]
@@ -278,6 +285,21 @@ def test_wei_out_of_nothing(watched):
     third.close()
 
 
+@pytest.mark.parametrize(
+    ("kind", "change", "legal"), [("suicide", -5, True), ("suicide", 5, False), ("call", -5, False)]
+)
+def test_only_a_destruction_burns_more_than_the_fees(watched, kind, change, legal):
+    _, watch, n0, n1 = watched
+    for node in (n0, n1):
+        node.blocks, node.finalized, node.calls = chain(3, transactions=[("a", 0)]), 3, [{"type": kind}]
+        node.traces = [{"result": {"pre": {"a": {"balance": hex(700 - change)}}, "post": {}}}]
+    if legal:
+        watch.look()
+        assert watch.weighed == 0
+    else:
+        broken(watch, Invariant.SUPPLY)
+
+
 def test_a_block_that_takes_long_is_not_traced(watched):
     _, watch, n0, n1 = watched
     n0.blocks = n1.blocks = chain(3, transactions=[("a", 0)])
@@ -392,6 +414,32 @@ def test_a_whole_network_that_stands_still():
     progress.note(182, True, 6)
     with pytest.raises(InvariantViolated, match="no block became final after #6 for 61 s"):
         progress.note(183, True, 6)
+
+
+@pytest.mark.parametrize(
+    ("slots", "seconds"),
+    [({}, 81), ({"slotsPerEpoch": 2}, 81), ({"slotsPerEpoch": 32}, 381)],
+)
+def test_finality_gets_more_time_if_epochs_are_long(watched, monkeypatch, slots, seconds):
+    run, _, n0, n1 = watched
+    n0.slots = n1.slots = slots
+    clock = SimpleNamespace(now=0.0, time_ns=time.time_ns)
+    clock.monotonic, clock.sleep = lambda: clock.now, lambda pause: setattr(clock, "now", clock.now + pause)
+    monkeypatch.setattr(judge_process, "time", clock)
+    assert judge_process.watch(run) == EXIT_DISAGREEMENT
+    with pytest.raises(Disagreement, match=f"no block became final after #0 for {seconds} s"):
+        companion.check_verdict(run)
+
+
+@pytest.mark.parametrize(
+    ("slot", "head", "next_in_ms", "idle"),
+    [(7, 7, 1_000, False), (9, 7, 5, False), (7, 600, 5, True), (0, 0, 9_000, True)],
+)
+def test_no_progress_is_due_while_a_node_waits_for_its_clock(watched, slot, head, next_in_ms, idle):
+    _, watch, n0, _ = watched
+    n0.slots = {"slotMs": 1_000, "slot": slot, "head": {"slot": head}, "nextSlotInMs": next_in_ms}
+    watch.look()
+    assert watch.idle is idle
 
 
 def test_a_node_that_catches_up_is_progress_as_long_as_it_comes_closer():
