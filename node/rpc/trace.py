@@ -33,10 +33,14 @@ from evmesh.node.rpc.parameters import (
     fields,
     items,
 )
+from evmesh.node.rpc.state_diffs import state_diff
 from evmesh.node.rpc.trace_parameters import CallTraceConfig, TraceConfig
 from evmesh.node.types.blocks import Block
 
 _FLAT_CALLS: Final = TraceConfig("callTracer", {"likeOpenEthereum": True})
+_WITH_CHANGES: Final = TraceConfig(
+    "muxTracer", {"callTracer": _FLAT_CALLS.config, "prestateTracer": {"diffMode": True}}
+)
 _INDEX_BYTES: Final = 8
 """The memory for one index of a call's path."""
 _CREATIONS: Final = ("CREATE", "CREATE2")
@@ -211,11 +215,13 @@ def trace_filter_object(value: object) -> TraceFilter:
 
 
 def trace_kinds(value: object) -> list[str]:
-    """The kinds of results that a replay returns. Raises ParameterError for others than "trace"."""
+    """The kinds of results that a replay returns. Raises ParameterError for others than "trace" and "stateDiff"."""
     names = items(value, "trace types", 8)
     for name in names:
-        if name != "trace":
-            raise ParameterError(f'trace type {name!r:.40}: only "trace" is known; debug_trace* has further tracers')
+        if name not in ("trace", "stateDiff"):
+            raise ParameterError(
+                f'trace type {name!r:.40}: only "trace" and "stateDiff" are supported; debug_trace* lists the steps'
+            )
     return names
 
 
@@ -260,35 +266,44 @@ def _is_one(account: str | None, accounts: frozenset[Address]) -> bool:
     return account is not None and bytes.fromhex(account[2:]) in accounts
 
 
-def _replayed(budget: Budget, tree: Json) -> Json:
+def _tracer_for(kinds: list[str]) -> TraceConfig:
+    return _WITH_CHANGES if "stateDiff" in kinds else _FLAT_CALLS
+
+
+def _replayed(budget: Budget, kinds: list[str], traced: Json) -> Json:
+    tree, changes = traced, None
+    if "stateDiff" in kinds:
+        tree, changes = traced["callTracer"], state_diff(traced["prestateTracer"])
+        budget.hold(len(to_json(changes)))
     return {
         "output": tree.get("output", "0x"),
-        "stateDiff": None,
-        "trace": flat_calls(tree, budget),
+        "stateDiff": changes,
+        "trace": [] if changes is not None and "trace" not in kinds else flat_calls(tree, budget),
         "vmTrace": None,
     }
 
 
 @method("trace_replayTransaction")
 async def replay_transaction(api: Api, transaction_hash: Hash32, kinds: TraceKinds) -> Json:
-    """Run a mined transaction again and return its calls."""
+    """Run a mined transaction again. The kind "trace" returns its calls, and "stateDiff" its changes."""
     return await traced_transaction(
-        api, *find_transaction(api, transaction_hash), _FLAT_CALLS, partial(_replayed, Budget())
+        api, *find_transaction(api, transaction_hash), _tracer_for(kinds), partial(_replayed, Budget(), kinds)
     )
 
 
 @method("trace_replayBlockTransactions")
 async def replay_block(api: Api, block: BlockNumber, kinds: TraceKinds) -> list[Json]:
-    """Run a block's transactions again and return the calls of each."""
+    """As trace_replayTransaction, for each transaction of a block."""
     found, budget = api.blocks.mined(block), Budget()
 
-    def entry(index: int, tree: Json) -> Json:
-        return _replayed(budget, tree) | {"transactionHash": to_data(found.transactions[index].hash)}
+    def entry(index: int, traced: Json) -> Json:
+        return _replayed(budget, kinds, traced) | {"transactionHash": to_data(found.transactions[index].hash)}
 
-    return await traced_block(api, found, _FLAT_CALLS, entry) if found.transactions else []
+    return await traced_block(api, found, _tracer_for(kinds), entry) if found.transactions else []
 
 
 @method("trace_call")
 async def trace_call(api: Api, request: CallArgument, kinds: TraceKinds, block: BlockId = Tag.LATEST) -> Json:
-    """Execute a call and return the calls in it."""
-    return await traced_call(api, request, block, CallTraceConfig(_FLAT_CALLS), partial(_replayed, Budget()))
+    """As trace_replayTransaction, for a call."""
+    config = CallTraceConfig(_tracer_for(kinds))
+    return await traced_call(api, request, block, config, partial(_replayed, Budget(), kinds))
