@@ -10,6 +10,7 @@ from evmesh.node.rpc import (  # noqa: F401 - importing a module adds its method
     debug,
     dev_accounts,
     dev_dump,
+    dev_estimates,
     dev_mining,
     dev_more,
     dev_numbers,
@@ -52,11 +53,11 @@ def make_dispatcher(api: Api, metrics: Metrics) -> Dispatcher:
     backend = api.backend
     pinned = backend.chain.pinned
     methods = ALL_METHODS
-    if backend.chain.genesis.consensus.dev:
-        methods = dev_numbers.over(methods)
     if backend.ledger is not None:
         methods = dev_shown.over(methods)
         dev_shown.follow(api)
+    if backend.chain.genesis.consensus.dev:
+        methods = dev_estimates.over(dev_numbers.over(methods))
     if pinned is not None:
         methods = OlderBlocks(backend.chain).over(methods)
     return Dispatcher(

@@ -10,6 +10,7 @@ import pytest
 from tests.unit.rpc.test_dev_ledger import EMITS, OTHER, SOMEBODY, dev, pay
 
 __all__ = ["dev"]
+NOBODY = "0x" + "00" * 20
 
 
 @pytest.mark.parametrize("value", ["0x5", "0x05", "5", 5])
@@ -145,3 +146,14 @@ async def test_a_dump_has_a_base_fee_that_is_too_large_for_anvils_field(dev: Any
     await dev.ask("anvil_reset")
     await dev.ask("anvil_loadState", dump)
     assert (await dev.ask("eth_getBlockByNumber", "0x1", False))["baseFeePerGas"] == hex(2**70)
+
+
+@pytest.mark.parametrize("costs", [{"value": hex(10**24)}, {"gasPrice": hex(10**12)}, {"maxFeePerGas": hex(10**12)}])
+async def test_an_estimate_without_a_sender_can_pay_for_anything(dev: Any, costs: dict[str, str]) -> None:
+    request = {"to": OTHER} | costs
+    assert await dev.ask("eth_estimateGas", request) == hex(21_000)
+    assert await dev.ask("eth_estimateGas", request, "latest", {NOBODY: {"nonce": "0x1"}}) == hex(21_000)
+    assert (await dev.error("eth_estimateGas", request | {"from": SOMEBODY}))["code"] == -32000
+    assert (await dev.error("eth_estimateGas", request, "latest", {NOBODY: {"balance": "0x0"}}))["code"] == -32000
+    assert (await dev.error("eth_estimateGas", request, "latest", {OTHER: {"code": "0x5f5ffd"}}))["code"] == 3
+    assert await dev.ask("eth_getBalance", NOBODY) == "0x0"
