@@ -14,7 +14,7 @@ from evmesh.node.evm.opcodes import Opcode
 from evmesh.node.evm.outcome import Halt, HaltReason, Outcome, Revert, Success
 from evmesh.node.evm.revert_reason import revert_reason
 from evmesh.node.evm.tracers.log_tracer import log_ahead
-from evmesh.node.evm.tracers.transaction_tracer import Budget, Json, TransactionStart, TransactionTracer
+from evmesh.node.evm.tracers.transaction_tracer import Budget, Json, TransactionStart, TransactionTracer, gas_used_by
 from evmesh.node.evm.tracers.words import failure
 from evmesh.node.evm.transfer_logs import transfer_log
 from evmesh.node.primitives.frozen import frozen
@@ -231,7 +231,7 @@ def _caller(message: Message) -> Address:
 def _gas_used(message: Message, outcome: Outcome) -> int:
     if isinstance(outcome, Halt) and outcome.reason in _UNSPENT:
         return 0
-    return message.gas - outcome.gas_left
+    return gas_used_by(message, outcome)
 
 
 def _clear_failed_logs(root: Json) -> None:

@@ -11,6 +11,7 @@ from evmesh.node.evm.machine import Tracer
 from evmesh.node.evm.message import Message
 from evmesh.node.evm.outcome import Halt, Outcome
 from evmesh.node.evm.tracers.struct_log import REFUNDING, step_price
+from evmesh.node.evm.tracers.transaction_tracer import gas_used_by
 from evmesh.node.evm.tracers.words import failure, opcode_name
 
 
@@ -32,13 +33,10 @@ class StructLines(Tracer):
         self._memory = memory
         self._return_data = return_data
         self._last: _Step | None = None
-        self._gas_limit = 0
 
     def enter(self, message: Message) -> None:
         """Write the step that made the call. The gas that a creation passes on is not part of its cost."""
         self.settle(message.gas if message.is_create else 0)
-        if message.depth == 0:
-            self._gas_limit = message.gas
 
     def step(self, frame: Frame, opcode: int) -> None:
         """Keep the step until its gas cost is known."""
@@ -66,7 +64,7 @@ class StructLines(Tracer):
         """Write the last step, and at the end of the transaction its line."""
         self.settle()
         if message.depth == 0:
-            self.end(outcome, self._gas_limit - outcome.gas_left)
+            self.end(outcome, gas_used_by(message, outcome))
 
     def end(self, outcome: Outcome, gas_used: int) -> None:
         """Write the line at the end of a transaction."""

@@ -11,8 +11,10 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Container
 from typing import Any, Final
 
+from evmesh.node.evm import state_gas
 from evmesh.node.evm.machine import Tracer
-from evmesh.node.evm.outcome import Outcome
+from evmesh.node.evm.message import Message
+from evmesh.node.evm.outcome import Outcome, Revert
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Address
 from evmesh.node.state.journal import JournaledState
@@ -64,6 +66,15 @@ class Budget:
         self._bytes_left -= size
         if self._bytes_left < 0:
             raise TraceAborted(f"trace stopped: it is larger than {self._bytes_max} bytes; ask for less detail")
+
+
+def gas_used_by(message: Message, outcome: Outcome) -> int:
+    """How much of its gas a message has used.
+
+    A revert also returns the gas that the transaction paid for a new account before the message began (EIP-8037).
+    """
+    had = state_gas.after_failure(message.gas, message.state_gas) if isinstance(outcome, Revert) else message.gas
+    return had - outcome.gas_left
 
 
 @frozen
