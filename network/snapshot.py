@@ -4,7 +4,7 @@ Saving pauses all nodes (SIGSTOP) and copies their committed data. That is what 
 of all nodes at once, and they can start from it. Loading makes a new run directory with new ports; ``evmesh up
 --resume`` starts it.
 
-    snapshot.json             format, name, time, and the head of each node
+    snapshot.json             format, name, time, the head of each node, and the nodes that have lied
     network.json genesis.json validators.seed contracts.json
     n0/node.toml n0/*.key n0/dev.keys n0/data.mdb n0/transactions.rlp
     remote/source.json remote/data.mdb    what was read of another chain's state, without the URLs; a folder with the
@@ -28,7 +28,7 @@ from typing import IO, Any, Final
 
 from evmesh.network import archives
 from evmesh.network.cluster import companion, node_disk, node_file, run_directory, standstill
-from evmesh.network.cluster.fault_board import read_board
+from evmesh.network.cluster.fault_board import change_board, read_board
 from evmesh.network.cluster.process import locked
 from evmesh.network.cluster.run_directory import REMOTE_FOLDER, NetworkFile, RunDirectory
 from evmesh.network.failures import BadInput, Failure, system_error_in_words
@@ -83,6 +83,7 @@ def save(run: RunDirectory, target: Path) -> dict[str, Any]:
             "name": network.name,
             "saved_ms": time.time_ns() // 1_000_000,
             "heads": {name: _head(copies / name) for name in with_database},
+            "liars": list(read_board(run.path).liars),
         }
         partial = target.with_name(target.name + ".partial")
         try:
@@ -213,6 +214,7 @@ def load(source: Path, name: str | None, port: int | None, p2p_port: int | None)
                 _extract(archive, run, source)
                 archives.check_end(archive)
                 _settle(run, port, p2p_port)
+                _remember_liars(run, about.get("liars"))
         except archives.DAMAGE:  # leave these to _opened, although BadGzipFile is an OSError
             raise
         except OSError as error:
@@ -308,6 +310,13 @@ def _settle(run: RunDirectory, port: int | None, p2p_port: int | None) -> None:
     if wiring is not None:
         wiring.write(run.path)
     run.write_network(replace(network, name=run.name, nodes=tuple(entries)))
+
+
+def _remember_liars(run: RunDirectory, named: object) -> None:
+    """Tell the judge who has lied, because the chain can have evidence against them. Older snapshots name nobody."""
+    liars = tuple(name for name in run.node_names() if isinstance(named, list) and name in named)
+    if liars:
+        change_board(run.path, lambda board: replace(board, liars=liars))
 
 
 def _free_name(wanted: str) -> str:

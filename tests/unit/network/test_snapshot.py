@@ -9,11 +9,13 @@ import resource
 import shutil
 import stat
 import tarfile
+from dataclasses import replace
 
 import pytest
 
 from evmesh.network import snapshot
 from evmesh.network.cluster import node_disk, run_directory
+from evmesh.network.cluster.fault_board import change_board, read_board
 from evmesh.network.failures import BadInput, Busy, Failure
 from evmesh.node.storage.database import Batch
 from evmesh.node.storage.lmdb_database import LmdbDatabase
@@ -276,3 +278,11 @@ def test_other_files_are_refused(tmp_path, content, words):
         snapshot.load(file, None, 0, 0)
     assert "evmesh down" not in caught.value.hint  # there is no network to delete
     assert run_directory.all_runs() == []
+
+
+def test_the_judge_of_a_loaded_network_knows_who_has_lied(make_run, tmp_path):
+    run = make_run()
+    change_board(run.path, lambda board: replace(board, liars=("n1", "n7")))
+    snapshot.save(run, tmp_path / "file")
+    board = read_board(snapshot.load(tmp_path / "file", None, 0, 0).path)
+    assert (board.liars, board.faults) == (("n1",), ())
