@@ -46,6 +46,8 @@ PROGRESS_SECONDS: Final = 60.0
 PROGRESS_BLOCKS: Final = 20
 PROGRESS_EPOCHS: Final = 10
 """A complete network without faults finalizes something within a minute and 20 blocks, or 10 epochs if that is more."""
+AWAY_SECONDS: Final = 30.0
+"""If there is more time between two looks, the whole machine may have stood still, as a paused virtual one does."""
 DEEP_REORG_BLOCKS: Final = 128
 """If a node loses more blocks than this between two looks, it has left a long branch and must catch up again."""
 
@@ -90,7 +92,7 @@ def watch(run: RunDirectory) -> int:
     pause = min(max(network.block_time_ms / 1000, LOOK_SECONDS[0]), LOOK_SECONDS[1])
     judge = ChainWatch(run)
     progress = None if ENGINES[network.engine].alone else Progress(PROGRESS_SECONDS)
-    last_seen = time.monotonic()
+    last_seen = looked_at = time.monotonic()
     complained = ""
     try:
         while run.path.exists():
@@ -107,7 +109,8 @@ def watch(run: RunDirectory) -> int:
                 # nodes that lost their disk do not vote for a while, so the network may stop
                 whole = len(running) == len(network.nodes) and not read_board(run.path).faults and not flaws_of(run)
                 whole = whole and not judge.idle and not any(record.paused for record in running.values())
-                progress.note(time.monotonic(), whole, judge.finalized, judge.behind)
+                before, looked_at = looked_at, time.monotonic()
+                progress.note(looked_at, whole and looked_at - before < AWAY_SECONDS, judge.finalized, judge.behind)
             if running:
                 last_seen = time.monotonic()
                 _keep_companions(run)
