@@ -26,7 +26,7 @@ from evmesh.network.cluster.fault_board import read_board
 from evmesh.network.cluster.fault_hands import spoiled_by
 from evmesh.network.cluster.fault_words import node_list
 from evmesh.network.cluster.nonces import sending_through
-from evmesh.network.cluster.observer import compare, paused_nodes, running_clients
+from evmesh.network.cluster.observer import compare, finality_seconds, paused_nodes, running_clients
 from evmesh.network.cluster.plan_player import Step, play
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.cluster.turns import load_number
@@ -72,7 +72,7 @@ Exit code 1: a transaction was rejected, failed or got lost; 3: the nodes differ
 @click.option("--nodes", "node_names", default="all", show_default=True, metavar="NODES", help="The nodes to use.")
 @click.option("--seed", type=int, default=1, show_default=True, help="The seed for receivers and amounts.")
 @click.option(
-    "--settle", default="60s", show_default=True, metavar="TIME", help="The time to wait at the end without progress."
+    "--settle", metavar="TIME", help="The time to wait at the end without progress. Default: 60s, at least 5 epochs."
 )
 @click.option("--plan", type=click.Path(path_type=Path), help="Run a plan of faults meanwhile.")
 @click.option("--plot", "plot_file", type=click.Path(path_type=Path), help="Write a chart to this file (SVG).")
@@ -85,7 +85,7 @@ def load(
     senders: int,
     node_names: str,
     seed: int,
-    settle: str,
+    settle: str | None,
     plan: Path | None,
     plot_file: Path | None,
     network_name: str | None,
@@ -103,7 +103,7 @@ def load(
     if plot_file is not None:
         _check_chart_file(plot_file)
     pace = Pace(rate, duration_ms(length) / 1000, seed)
-    settle_seconds = duration_ms(settle) / 1000
+    given_seconds = None if settle is None else duration_ms(settle) / 1000
     run = run_directory.find(network_name)
     faults = Plan() if plan is None else read_plan(plan)
     faults.check_names(run.node_names())
@@ -111,6 +111,7 @@ def load(
     clients = _chosen_clients(run, node_names)
     out.progress(f"giving ether to {senders} senders, and deploying the contracts")
     best_first = _fewest_faults_first(run, clients)
+    settle_seconds = finality_seconds(best_first[0]) if given_seconds is None else given_seconds
     number = click.get_current_context().with_resource(load_number(run))
     sender_seed = _sender_seed(network.mnemonic, seed, number)
     sending_from = partial(sending_through, run, best_first[0])

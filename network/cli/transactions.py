@@ -18,7 +18,7 @@ from evmesh.network.cli.resolve import account_of, client_of, target_of
 from evmesh.network.client import RpcError, call_request
 from evmesh.network.cluster import run_directory
 from evmesh.network.cluster.nonces import sending_through
-from evmesh.network.cluster.observer import running_clients
+from evmesh.network.cluster.observer import WAIT_SECONDS, finality_seconds, running_clients
 from evmesh.network.failures import BadInput, Failure, Interrupted
 from evmesh.network.wallet import (
     Inclusion,
@@ -84,7 +84,7 @@ class Desk:
         sender: str,
         key_file: Path | None,
         wait: str,
-        timeout: float,
+        timeout: float | None,
     ) -> None:
         """The parameters are the options of the command. Raises Failure."""
         self.run = run_directory.find(network_name)
@@ -92,7 +92,8 @@ class Desk:
         self.account = account_of(self.network, sender, key_file)
         self.client = client_of(self.run, self.network, node_name)
         self._wait = wait
-        self._timeout = timeout
+        self._timeout = WAIT_SECONDS if timeout is None else timeout
+        self._timeout_is_given = timeout is not None
 
     def carry_out(self, order: Order, add: Callable[[str], None]) -> Sent:
         """Sign and send a transaction, and follow it. Calls ``add`` with its hash, and then for each stage.
@@ -112,7 +113,10 @@ class Desk:
                 client.send_raw(signed.encode())
                 stands = "sent, still pending"
             add(transaction_hash)
-            known = nodes_that_know(running_clients(self.run, 5.0), transaction_hash, _PENDING_SECONDS)
+            running = running_clients(self.run, 5.0)
+            known = nodes_that_know(running, transaction_hash, _PENDING_SECONDS)
+            for other in running:
+                other.close()
             if known:
                 add(f"pending on {','.join(known)} ({seconds(max(known.values()))})")
             if self._wait == "none":
@@ -124,7 +128,8 @@ class Desk:
             add(f"included #{inclusion.block_number}{f' by {by}' if by else ''} ({seconds(inclusion.seconds)})")
             finalized = None
             if self._wait == "finalized":
-                receipt = wait_included(client, transaction_hash, self._timeout, final=True).receipt
+                limit = self._timeout if self._timeout_is_given else finality_seconds(client)
+                receipt = wait_included(client, transaction_hash, limit, final=True).receipt
                 finalized = time.monotonic() - began
                 moved = receipt["blockHash"] != inclusion.receipt["blockHash"]
                 if moved:  # its first block was replaced

@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, Final
 
 from evmesh.network.client import Ask, NodeClient, ask_all
 from evmesh.network.cluster.fault_board import read_board
 from evmesh.network.cluster.run_directory import NetworkFile, RunDirectory
 from evmesh.network.failures import Failure
 from evmesh.node.primitives.frozen import frozen
+
+WAIT_SECONDS: Final = 60.0
+FINALITY_EPOCHS: Final = 5
+"""The first blocks of a chain take longest: they are final after four epochs."""
 
 
 @frozen
@@ -216,3 +220,10 @@ def ms_until_free_slot(consensus: Mapping[str, Any], slot_ms: int) -> int:
     slot = int(consensus.get("slot", 0))
     slots_ahead = int((consensus.get("head") or {}).get("slot", slot)) - slot
     return int(consensus.get("nextSlotInMs", 0)) + slots_ahead * slot_ms
+
+
+def finality_seconds(client: NodeClient) -> float:
+    """How long a command waits for finality by default. Ethereum's slots and epochs need more than WAIT_SECONDS."""
+    consensus = client.call("evmesh_consensus")
+    epoch_ms = int(consensus.get("slotMs", 0)) * int(consensus.get("slotsPerEpoch", 0))
+    return max(WAIT_SECONDS, FINALITY_EPOCHS * epoch_ms / 1000)

@@ -2,6 +2,7 @@
 
 import time
 
+from evmesh.network.cli import transactions
 from evmesh.network.cluster.observer import compare
 from evmesh.network.cluster.readiness import wait_height, wait_until
 from evmesh.network.wallet import wait_included
@@ -70,6 +71,27 @@ def test_all_stop_and_go_on_later(shell):
         wait_until(lambda: _finalized(cluster) > height, 30, "finality after the pause")
         assert _finalized(cluster) > final
         assert compare(cluster.clients, [], "finalized").agree
+    finally:
+        cluster.close()
+        shell.run("down", cluster.name, "--remove", "--timeout", "3")
+
+
+def test_a_command_waits_longer_for_finality_if_epochs_are_long(shell, monkeypatch):
+    cluster = shell.up("--nodes", "1", "--slots-per-epoch", "32", block_time=1)
+    limits = []
+
+    def only_included(client, transaction_hash, seconds, final=False):
+        limits.append(seconds)
+        return wait_included(client, transaction_hash, 30)
+
+    monkeypatch.setattr(transactions, "wait_included", only_included)
+    monkeypatch.setenv("XDG_STATE_HOME", str(shell.state))
+    try:
+        for timeout in (None, 7.0):
+            desk = transactions.Desk(cluster.name, None, "0", None, "finalized", timeout)
+            desk.carry_out(transactions.Order(cluster.accounts[1].address), print)
+            desk.client.close()
+        assert limits == [60, 160, 7, 7]
     finally:
         cluster.close()
         shell.run("down", cluster.name, "--remove", "--timeout", "3")
