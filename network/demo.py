@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from evmesh.network.accounts import Account
 from evmesh.network.client import NodeClient, RpcError, ask_all
-from evmesh.network.cluster.observer import Comparison, compare
+from evmesh.network.cluster.observer import Comparison, compare, finality_seconds
 from evmesh.network.cluster.readiness import wait_height
 from evmesh.network.failures import Failure
 from evmesh.network.load.contracts import Artifact, bundled
@@ -162,7 +162,7 @@ class Demo:
         self._progress(f"submitted {len(hashes)} to {names} in turn ({time.monotonic() - began:.1f} s)")
         last_block = self._wait_included(hashes, timeout)
         for client in self._clients:
-            wait_height(client, last_block, timeout, "finalized")
+            wait_height(client, last_block, finality_seconds(client, timeout), "finalized")
         self._progress(
             f"all {len(hashes)} are final on {len(self._clients)} nodes, the last in block #{last_block} "
             f"({time.monotonic() - began:.1f} s after the first was sent)"

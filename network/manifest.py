@@ -5,7 +5,7 @@ name = "brave-otter"        # name of the network and its run directory; default
 nodes = 4                   # n0, n1, …
 block_time = 1.0            # seconds between blocks; with pos the length of a slot
 slots_per_epoch = 2         # pos only
-consensus = "pos"           # or "bft" (final at once), or "instant" (one node); bft if block_time is below 1
+consensus = "pos"           # or "bft" (final at once), or "instant" (one node); bft unless block_time is 1 to 60
 chain_id = 31337
 hardfork = "bpo2"           # or a later one: "amsterdam@2027-01-26", "amsterdam+60s" after the start
 gas_limit = 30000000
@@ -200,11 +200,12 @@ class Manifest:
     def checked(self) -> Manifest:
         """Check that the settings fit together, and return them. Raises BadInput.
 
-        The default engine is bft for blocks faster than a second and for development networks, instant for one node.
+        The default engine is bft if pos cannot have the block time, and for development networks (one node: instant).
         """
         engine = ENGINES[self.consensus]
         too_fast = self.block_time < engine.block_time_ms_min
-        if "consensus" not in self.given and (too_fast or (self.dev and engine.in_slots)):
+        too_slow = self.block_time > engine.block_time_ms_max
+        if "consensus" not in self.given and (too_fast or too_slow or (self.dev and engine.in_slots)):
             alone = self.dev and self.nodes == 1 and not self.node
             return replace(self, consensus=INSTANT.name if alone else BFT.name).checked()
         names = self.node_names()
@@ -221,6 +222,11 @@ class Manifest:
                 f"a slot of {self.block_time} ms is too short: "
                 f"{engine.name} has one block time per slot, in whole seconds",
                 "use a block time of at least 1, or --consensus bft",
+            )
+        if too_slow:
+            raise BadInput(
+                f"a slot of {self.block_time / 1000:g} s is too long for {engine.name}",
+                f"use a block time of at most {engine.block_time_ms_max // 1000}, or --consensus bft",
             )
         for name, own in self.node.items():
             if own.keys != 1 and not engine.many_keys:

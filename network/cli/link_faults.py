@@ -16,7 +16,7 @@ from evmesh.network.cluster import aftermath, fault_hands
 from evmesh.network.cluster.branch_watch import watch
 from evmesh.network.cluster.fault_board import ActiveFault, read_board
 from evmesh.network.cluster.fault_words import action, check_sides, node_list, quorum_words, require_links
-from evmesh.network.cluster.observer import running_clients
+from evmesh.network.cluster.observer import finality_seconds, running_clients
 from evmesh.network.cluster.reports import braced
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import BadInput
@@ -104,9 +104,9 @@ def _ask_for_slash(run: RunDirectory, words: Sequence[str]) -> None:
 )
 @click.option("--all", "everything", is_flag=True, help="End slow, paused and clock faults, too.")
 @click.option("--no-wait", is_flag=True, help="Do not wait for the nodes to agree on one branch.")
-@click.option("--timeout", type=Seconds(), default=60.0, show_default=True, help="Seconds to wait for that.")
+@click.option("--timeout", type=Seconds(), help="Seconds to wait for that. Default: 60, and at least 5 epochs.")
 @on_network()
-def heal(run: RunDirectory, out: Output, everything: bool, no_wait: bool, timeout: float) -> None:
+def heal(run: RunDirectory, out: Output, everything: bool, no_wait: bool, timeout: float | None) -> None:
     """End all faults between nodes. After a split, report which blocks were replaced.
 
     Use evmesh restart for killed nodes.
@@ -120,7 +120,8 @@ def heal(run: RunDirectory, out: Output, everything: bool, no_wait: bool, timeou
             out.line(f"still on: {'; '.join(left)}")
         after = None
         if branches is not None and healed:
-            after = aftermath.settled(branches, patient(timeout))
+            limit = finality_seconds(branches.clients[0]) if timeout is None else timeout
+            after = aftermath.settled(branches, patient(limit))
             out.lines(after.lines())
             out.line(f"finalized #{after.finalized} on all nodes ({seconds(after.seconds)})")
         out.document({"healed": healed, "still_on": left, "after": after.to_json() if after else None})

@@ -57,7 +57,7 @@ _OPTIONS: Final[dict[str, dict[str, Any]]] = {
     },
     "jwt-secret": {"type": _PATH, "help": "The file with the secret of these clients."},
     "consensus": {
-        "help": "pos, bft, or instant (one node). Default: pos, but bft with --dev or a block time below a second, "
+        "help": "pos, bft, or instant (one node). Default: pos, but bft with --dev or a block time outside 1 to 60 s, "
         "and instant with --dev --nodes 1."
     },
     "slots-per-epoch": {"type": int, "help": "Under pos (default 2)."},

@@ -222,8 +222,8 @@ def ms_until_free_slot(consensus: Mapping[str, Any], slot_ms: int) -> int:
     return int(consensus.get("nextSlotInMs", 0)) + slots_ahead * slot_ms
 
 
-def finality_seconds(client: NodeClient) -> float:
-    """How long a command waits for finality by default. Ethereum's slots and epochs need more than WAIT_SECONDS."""
+def finality_seconds(client: NodeClient, at_least: float = WAIT_SECONDS) -> float:
+    """How long to wait for finality by default. With Ethereum's slots and epochs it takes many minutes."""
     consensus = client.call("evmesh_consensus")
     epoch_ms = int(consensus.get("slotMs", 0)) * int(consensus.get("slotsPerEpoch", 0))
-    return max(WAIT_SECONDS, FINALITY_EPOCHS * epoch_ms / 1000)
+    return max(at_least, FINALITY_EPOCHS * epoch_ms / 1000)

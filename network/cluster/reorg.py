@@ -14,7 +14,7 @@ from evmesh.network.cluster import companion, fault_hands
 from evmesh.network.cluster.aftermath import POLL_SECONDS, Aftermath, Loss, settled
 from evmesh.network.cluster.branch_watch import BranchWatch, fork_of, watch
 from evmesh.network.cluster.fault_board import change_board
-from evmesh.network.cluster.observer import clients_of
+from evmesh.network.cluster.observer import clients_of, finality_seconds
 from evmesh.network.cluster.reports import Reports, braced, listed
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import BadInput, Failure, TimedOut
@@ -109,7 +109,7 @@ def bring_about(
             _, board = change_board(run.path, lambda board: board.without(lambda fault: fault.action == cut))
             fault_hands.carry_out(run, board)
         say(f"both sides have built {depth} blocks on #{branches.fork}; healed")
-        after = settled(branches, patient(SETTLE_SECONDS))
+        after = settled(branches, patient(finality_seconds(branches.clients[0], SETTLE_SECONDS)))
         deepest = max(after.losses, key=lambda loss: loss.depth, default=Loss((), branches.fork, ()))
         losers = next((tuple(side) for side in sides if side[0] in deepest.nodes), ())
         return Reorg(losers, deepest, after)

@@ -17,7 +17,7 @@ from evmesh.network.cluster.catching_up import measure_for
 from evmesh.network.cluster.diagnosis import why
 from evmesh.network.cluster.fault_words import action
 from evmesh.network.cluster.nonces import wait_for_gossip
-from evmesh.network.cluster.observer import Comparison, compare
+from evmesh.network.cluster.observer import Comparison, compare, finality_seconds
 from evmesh.network.cluster.pending import why_waits
 from evmesh.network.cluster.reports import Reports
 from evmesh.network.failures import BadInput, Failure, TimedOut
@@ -369,9 +369,13 @@ class Net(ABC):
     ) -> int:
         """Wait until a block (by number), a transaction (by hash) or the present head is final on the nodes.
 
-        The default is all running nodes. Returns the number of the block. Raises TimedOut.
+        The default is all running nodes. Returns the number of the block. Raises TimedOut, but not before five epochs
+        unless you set ``seconds`` or ``net.wait_seconds``.
         """
         chosen = self._chosen(nodes)
+        if seconds is None and "wait_seconds" not in vars(self):
+            with suppress(Failure):  # the wait itself reports a node that does not answer
+                seconds = finality_seconds(chosen[0].client, self.wait_seconds)
         if what is None or isinstance(what, int | float):
             number = max(node.block_number() for node in chosen) if what is None else what
             self.wait_height(number, chosen, "finalized", seconds)

@@ -31,6 +31,7 @@ class EngineFacts:
     in_slots: bool = False
     """The time of a block depends only on its slot. The genesis file sets the length of slots and epochs."""
     block_time_ms_min: int = 1
+    block_time_ms_max: int = 3_600_000
     votes_in_header: bool = False
     """The header's parentBeaconBlockRoot commits to votes, so its fork (EIP-4788) must be active from block 0."""
     validators_in_state: bool = False
@@ -56,6 +57,7 @@ POS: Final = EngineFacts(
     two_thirds_suffice=True,
     in_slots=True,
     block_time_ms_min=1000,
+    block_time_ms_max=60_000,
     votes_in_header=True,
     many_keys=True,
     runs_elsewhere=True,

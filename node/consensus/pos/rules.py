@@ -8,9 +8,10 @@ from typing import Final
 from evmesh.node.consensus.pos.checkpoints import epoch_of
 from evmesh.node.consensus.validators import ValidatorSet
 from evmesh.node.primitives.scalars import Address, Hash32
+from evmesh.node.types.engines import POS
 
-SLOT_MS_MIN: Final = 1000
-SLOT_MS_MAX: Final = 60_000
+SLOT_MS_MIN: Final = POS.block_time_ms_min
+SLOT_MS_MAX: Final = POS.block_time_ms_max
 SLOTS_PER_EPOCH_MIN: Final = 2
 SLOTS_PER_EPOCH_MAX: Final = 64
 BOOST_PERCENT: Final = 40

@@ -105,6 +105,13 @@ def test_blocks_below_a_second_are_made_by_bft_unless_pos_was_asked_for():
         Manifest().with_values({"block_time": 0.25, "consensus": "pos"}, "test").checked()
 
 
+def test_blocks_above_a_minute_are_made_by_bft_unless_pos_was_asked_for():
+    assert Manifest().with_values({"block_time": 60}, "test").checked().consensus == "pos"
+    assert Manifest().with_values({"block_time": 61}, "test").checked().consensus == "bft"
+    with pytest.raises(BadInput, match="slot of 61 s is too long"):
+        Manifest().with_values({"block_time": 61, "consensus": "pos"}, "test").checked()
+
+
 @pytest.mark.parametrize(
     ("document", "words"),
     [

@@ -1,0 +1,69 @@
+"""With long slots or epochs, finality takes minutes. Whatever waits for it must allow for that by default."""
+
+import pytest
+from click.testing import CliRunner
+
+from evmesh import Network
+from evmesh.network import demo
+from evmesh.network.cli import link_faults
+from evmesh.network.cluster import aftermath, reorg, run_directory
+from evmesh.network.cluster.observer import clients_of
+from evmesh.network.cluster.readiness import wait_until
+from evmesh.network.failures import TimedOut
+
+FIVE_EPOCHS = 5 * 64
+
+
+class Limit(Exception):
+    """Ends a wait that would take minutes, and says how long it could have taken."""
+
+
+def tell_limit(*arguments):
+    raise Limit(next(argument for argument in reversed(arguments) if isinstance(argument, float)))
+
+
+@pytest.fixture
+def cluster(shell, monkeypatch):
+    cluster = shell.up("--nodes", "2", "--slots-per-epoch", "64", block_time=1)
+    monkeypatch.setenv("XDG_STATE_HOME", str(shell.state))
+    yield cluster
+    cluster.close()
+    shell.run("down", cluster.name, "--remove", "--timeout", "3")
+
+
+def test_heal_reorg_and_the_demo_wait_for_five_epochs(cluster, shell, monkeypatch):
+    monkeypatch.setattr(aftermath, "settled", tell_limit)
+    monkeypatch.setattr(reorg, "settled", tell_limit)
+    monkeypatch.setattr(demo, "wait_height", tell_limit)
+    for module in (link_faults, reorg):
+        monkeypatch.setattr(module, "patient", lambda seconds: seconds)
+    run = run_directory.find(cluster.name)
+    clients = clients_of(run.network())
+    limits = {}
+
+    with pytest.raises(Limit) as ended:
+        demo.Demo(clients, cluster.accounts, run.network().chain_id, print).run()
+    limits["demo"] = ended.value.args[0]
+
+    for options in ([], ["--timeout", "7"]):
+        shell.run("partition", "n0/n1", "--network", cluster.name)
+        wait_until(lambda: reorg.watch(clients) is not None, 120, "two branches")
+        result = CliRunner().invoke(link_faults.heal, ["--network", cluster.name, *options])
+        limits[" ".join(["heal", *options])] = result.exception.args[0]
+
+    with pytest.raises(Limit) as ended:
+        reorg.bring_about(run, (["n0"], ["n1"]), 1, print)
+    limits["reorg"] = ended.value.args[0]
+    for client in clients:
+        client.close()
+    assert limits == {"demo": FIVE_EPOCHS, "heal": FIVE_EPOCHS, "heal --timeout 7": 7, "reorg": FIVE_EPOCHS}
+
+
+def test_python_waits_for_finality_with_the_slots_of_ethereum():
+    with Network(on="simulator", consensus="pos", block_time=12) as net:
+        net.wait_blocks(1)
+        assert net.wait_finalized() >= 1
+        net.wait_blocks(1)
+        net.wait_seconds = 5
+        with pytest.raises(TimedOut, match="within 5 s"):
+            net.wait_finalized()
