@@ -33,6 +33,7 @@ from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.primitives.scalars import ETHER, Address
 from evmesh.node.types.transactions import Transaction
 
+STEP_SECONDS: Final = 120.0
 TRANSFERS: Final = 200
 SUPPLY: Final = 1_000_000 * ETHER
 SHARE: Final = 10_000 * ETHER
@@ -92,7 +93,7 @@ class Demo:
         self._progress = progress
         self._token: Artifact = bundled("DemoToken")
 
-    def run(self, timeout_seconds: float = 120.0) -> Verdict:
+    def run(self, timeout_seconds: float = STEP_SECONDS) -> Verdict:
         """Run all steps. Raises Failure if one fails. Differences between nodes are in the result."""
         began = time.monotonic()
         fees = suggest_fees(self._clients[0])

@@ -44,10 +44,11 @@ with Network(nodes=4) as net:
     assert net.same_state() and counter.read("number", node=0) == 1
 ```
 
-`net.nodes`, `net.accounts` and `net.chain_id` describe the network. Methods that wait raise `TimedOut` after {wait:g} s
-(`net.wait_seconds`), or after their parameter `seconds`. Errors are instances of `evmesh.network.failures.Failure`
-(invalid arguments: `BadInput`); their `hint` says what to do. The end of the block stops all nodes, and raises
-`Disagreement` if they have broken [a rule of the network](FAULTS.md#the-judge).
+`net.nodes`, `net.accounts` and `net.chain_id` describe the network. Methods that wait raise `TimedOut` after {wait:g}
+s, or later if the blocks that they wait for need longer. Their parameter `seconds` sets a fixed limit, and so does
+`net.wait_seconds`. Errors are instances of `evmesh.network.failures.Failure` (invalid arguments: `BadInput`); their
+`hint` says what to do. The end of the block stops all nodes, and raises `Disagreement` if they have broken [a rule of
+the network](FAULTS.md#the-judge).
 
 | for | give |
 |---|---|

@@ -13,12 +13,12 @@ from evmesh.network import interrupts
 from evmesh.network.amounts import format_ether
 from evmesh.network.cli.output import Output, seconds, shorten, shown
 from evmesh.network.cluster import run_directory
-from evmesh.network.cluster.observer import clients_of
+from evmesh.network.cluster.observer import block_seconds, clients_of
 from evmesh.network.cluster.run_directory import NetworkFile, RunDirectory
 from evmesh.network.cluster.start_turn import turn_to_start
 from evmesh.network.cluster.supervisor import Supervisor
 from evmesh.network.cluster.warm_server import WarmServer
-from evmesh.network.demo import Demo, Verdict
+from evmesh.network.demo import STEP_SECONDS, Demo, Verdict
 from evmesh.network.failures import EXIT_INTERRUPTED, Disagreement
 from evmesh.network.manifest import Manifest
 from evmesh.network.provision import begin, funded_accounts
@@ -47,7 +47,7 @@ def _run(server: WarmServer, run: RunDirectory, end_turn: Callable[[], None], on
             end_turn()
             out.progress(f"ready after {processes.seconds_since_start():.1f} s · run dir {run.path}")
             job = Demo(clients_of(network), funded_accounts(network), network.chain_id, out.progress)
-            verdict = job.run()
+            verdict = job.run(block_seconds(network.block_time_ms, STEP_SECONDS))
             keep = not once
             if keep:
                 supervisor.judge()

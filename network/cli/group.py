@@ -193,7 +193,9 @@ signer_options: Final = together(
 )
 gas_option: Final = click.option("--gas", type=click.IntRange(min=1), help="Gas limit (default: estimated).")
 timeout_option: Final = click.option(
-    "--timeout", type=Seconds(min=0), help="Seconds to wait. Default: 60, and for finality at least 5 epochs."
+    "--timeout",
+    type=Seconds(min=0),
+    help="Seconds to wait. Default: 60, and at least 5 block times, or 5 epochs for finality.",
 )
 follow_options: Final = together(
     click.option(

@@ -26,7 +26,7 @@ from evmesh.network.cluster.fault_board import read_board
 from evmesh.network.cluster.fault_hands import spoiled_by
 from evmesh.network.cluster.fault_words import node_list
 from evmesh.network.cluster.nonces import sending_through
-from evmesh.network.cluster.observer import compare, finality_seconds, paused_nodes, running_clients
+from evmesh.network.cluster.observer import block_seconds, compare, finality_seconds, paused_nodes, running_clients
 from evmesh.network.cluster.plan_player import Step, play
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.cluster.turns import load_number
@@ -72,7 +72,9 @@ Exit code 1: a transaction was rejected, failed or got lost; 3: the nodes differ
 @click.option("--nodes", "node_names", default="all", show_default=True, metavar="NODES", help="The nodes to use.")
 @click.option("--seed", type=int, default=1, show_default=True, help="The seed for receivers and amounts.")
 @click.option(
-    "--settle", metavar="TIME", help="The time to wait at the end without progress. Default: 60s, at least 5 epochs."
+    "--settle",
+    metavar="TIME",
+    help="The time to wait at the end without progress. Default: 60s, and at least 5 block times or epochs.",
 )
 @click.option("--plan", type=click.Path(path_type=Path), help="Run a plan of faults meanwhile.")
 @click.option("--plot", "plot_file", type=click.Path(path_type=Path), help="Write a chart to this file (SVG).")
@@ -111,11 +113,12 @@ def load(
     clients = _chosen_clients(run, node_names)
     out.progress(f"giving ether to {senders} senders, and deploying the contracts")
     best_first = _fewest_faults_first(run, clients)
-    settle_seconds = finality_seconds(best_first[0]) if given_seconds is None else given_seconds
+    setup_seconds = block_seconds(network.block_time_ms)
+    settle_seconds = finality_seconds(best_first[0], setup_seconds) if given_seconds is None else given_seconds
     number = click.get_current_context().with_resource(load_number(run))
     sender_seed = _sender_seed(network.mnemonic, seed, number)
     sending_from = partial(sending_through, run, best_first[0])
-    stage = Stage(best_first, funded_accounts(network), network.chain_id, sender_seed, sending_from)
+    stage = Stage(best_first, funded_accounts(network), network.chain_id, sender_seed, sending_from, setup_seconds)
     accounts = stage.senders(senders)
     draws = [(kind, stage.draw(kind, accounts)) for kind in chosen]
     behind = ",".join(stage.wait_for_other_nodes())

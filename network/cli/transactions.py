@@ -18,7 +18,7 @@ from evmesh.network.cli.resolve import account_of, client_of, target_of
 from evmesh.network.client import RpcError, call_request
 from evmesh.network.cluster import run_directory
 from evmesh.network.cluster.nonces import sending_through
-from evmesh.network.cluster.observer import WAIT_SECONDS, finality_seconds, running_clients
+from evmesh.network.cluster.observer import block_seconds, finality_seconds, running_clients
 from evmesh.network.failures import BadInput, Failure, Interrupted
 from evmesh.network.wallet import (
     Inclusion,
@@ -92,7 +92,7 @@ class Desk:
         self.account = account_of(self.network, sender, key_file)
         self.client = client_of(self.run, self.network, node_name)
         self._wait = wait
-        self._timeout = WAIT_SECONDS if timeout is None else timeout
+        self._timeout = block_seconds(self.network.block_time_ms) if timeout is None else timeout
         self._timeout_is_given = timeout is not None
 
     def carry_out(self, order: Order, add: Callable[[str], None]) -> Sent:
@@ -128,7 +128,7 @@ class Desk:
             add(f"included #{inclusion.block_number}{f' by {by}' if by else ''} ({seconds(inclusion.seconds)})")
             finalized = None
             if self._wait == "finalized":
-                limit = self._timeout if self._timeout_is_given else finality_seconds(client)
+                limit = self._timeout if self._timeout_is_given else finality_seconds(client, self._timeout)
                 receipt = wait_included(client, transaction_hash, limit, final=True).receipt
                 finalized = time.monotonic() - began
                 moved = receipt["blockHash"] != inclusion.receipt["blockHash"]

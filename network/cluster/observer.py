@@ -14,6 +14,8 @@ from evmesh.node.primitives.frozen import frozen
 WAIT_SECONDS: Final = 60.0
 FINALITY_EPOCHS: Final = 5
 """The first blocks of a chain take longest: they are final after four epochs."""
+SPARE_BLOCKS: Final = 4
+"""A wait for blocks allows for this many more, because slots can stay empty."""
 
 
 @frozen
@@ -220,6 +222,11 @@ def ms_until_free_slot(consensus: Mapping[str, Any], slot_ms: int) -> int:
     slot = int(consensus.get("slot", 0))
     slots_ahead = int((consensus.get("head") or {}).get("slot", slot)) - slot
     return int(consensus.get("nextSlotInMs", 0)) + slots_ahead * slot_ms
+
+
+def block_seconds(block_time_ms: int, at_least: float = WAIT_SECONDS, count: int = 1) -> float:
+    """How long to wait by default for ``count`` blocks."""
+    return max(at_least, (count + SPARE_BLOCKS) * block_time_ms / 1000)
 
 
 def finality_seconds(client: NodeClient, at_least: float = WAIT_SECONDS) -> float:

@@ -99,7 +99,8 @@ class ComposeNet(Net):
             for name, container in self._containers.items()
         }
         nodes = [Node(at, name, urls[name], NodeClient(urls[name], name), accounts) for at, name in enumerate(names)]
-        super().__init__(nodes, accounts, RunDirectory(folder).network().chain_id)
+        network = RunDirectory(folder).network()
+        super().__init__(nodes, accounts, network.chain_id, network.block_time_ms)
 
     @property
     def running(self) -> tuple[Node, ...]:

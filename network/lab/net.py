@@ -17,7 +17,7 @@ from evmesh.network.cluster.catching_up import measure_for
 from evmesh.network.cluster.diagnosis import why
 from evmesh.network.cluster.fault_words import action
 from evmesh.network.cluster.nonces import wait_for_gossip
-from evmesh.network.cluster.observer import Comparison, compare, finality_seconds
+from evmesh.network.cluster.observer import Comparison, block_seconds, compare, finality_seconds
 from evmesh.network.cluster.pending import why_waits
 from evmesh.network.cluster.reports import Reports
 from evmesh.network.failures import BadInput, Failure, TimedOut
@@ -58,16 +58,19 @@ class Net(ABC):
     """
 
     wait_seconds: float = 30.0
-    """The default time limit of methods that wait."""
+    """The default time limit of methods that wait. Unless you set it, they wait longer where blocks are slow."""
     _ask: Ask = staticmethod(ask_all)
     _closed = False
     _keep = False
     """Whether its files stay after ``close``."""
 
-    def __init__(self, nodes: Sequence[Node], accounts: Sequence[Account], chain_id: int) -> None:
+    def __init__(
+        self, nodes: Sequence[Node], accounts: Sequence[Account], chain_id: int, block_time_ms: int = 0
+    ) -> None:
         self.nodes = tuple(nodes)
         self.accounts = tuple(accounts)
         self.chain_id = chain_id
+        self._block_time_ms = block_time_ms
         self.contracts = Contracts.of_the_package()
         """The known contracts: those from ``deploy``, and those that all networks have."""
         self._sending = threading.Lock()
@@ -119,9 +122,17 @@ class Net(ABC):
     ) -> None:
         self._check_open()
         try:
-            self._wait(condition, self.wait_seconds if seconds is None else seconds, what)
+            self._wait(condition, self._limit(seconds), what)
         except TimedOut as late:
             raise TimedOut(late.sentence, late.hint, [*late.log, *self._why(transaction_hash)], **late.facts) from None
+
+    def _limit(self, seconds: float | None, blocks: int = 1) -> float:
+        """The time limit of a wait for so many blocks."""
+        if seconds is not None:
+            return seconds
+        if "wait_seconds" in vars(self):
+            return self.wait_seconds
+        return block_seconds(self._block_time_ms, self.wait_seconds, blocks)
 
     @abstractmethod
     def _wait(self, condition: Callable[[], bool], seconds: float, what: str) -> None:
@@ -361,7 +372,7 @@ class Net(ABC):
         """Wait for ``count`` blocks after the present highest head. Returns the number of the last one."""
         chosen = self._chosen(nodes)
         target = max(node.block_number() for node in chosen) + count
-        self.wait_height(target, chosen, seconds=seconds)
+        self.wait_height(target, chosen, seconds=self._limit(seconds, count))
         return target
 
     def wait_finalized(
@@ -375,7 +386,7 @@ class Net(ABC):
         chosen = self._chosen(nodes)
         if seconds is None and "wait_seconds" not in vars(self):
             with suppress(Failure):  # the wait itself reports a node that does not answer
-                seconds = finality_seconds(chosen[0].client, self.wait_seconds)
+                seconds = finality_seconds(chosen[0].client, self._limit(None))
         if what is None or isinstance(what, int | float):
             number = max(node.block_number() for node in chosen) if what is None else what
             self.wait_height(number, chosen, "finalized", seconds)
@@ -412,8 +423,7 @@ class Net(ABC):
         try:
             if seconds == 0:
                 return self.compare(chosen, tag).agree
-            limit = self.wait_seconds if seconds is None else seconds
-            self._wait(lambda: self.compare(chosen, tag).agree, limit, "the same state on all nodes")
+            self._wait(lambda: self.compare(chosen, tag).agree, self._limit(seconds), "the same state on all nodes")
         except TimedOut:
             return False
         return True

@@ -53,6 +53,7 @@ class ProcessNet(Net):
             ],
             accounts,
             network.chain_id,
+            network.block_time_ms,
         )
 
     @property

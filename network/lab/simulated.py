@@ -89,6 +89,7 @@ class SimulatedNet(Net):
             ],
             accounts,
             self.simulation.blueprint.genesis.chain_id,
+            scenario.block_time_ms,
         )
         self.simulation.start()
 
@@ -291,7 +292,7 @@ def start_simulated(settings: Mapping[str, Any], seed: int = 1) -> SimulatedNet:
         seed=seed,
         nodes=manifest.nodes,
         block_time_ms=manifest.block_time,
-        slot_ms=max(1000, manifest.block_time),
+        slot_ms=manifest.block_time if ENGINES[manifest.consensus].in_slots else 1000,
         slots_per_epoch=manifest.slots_per_epoch,
         hardfork=manifest.hardfork,
         delay_min_ms=2,

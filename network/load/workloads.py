@@ -19,6 +19,7 @@ from typing import Final
 from evmesh.network.abi import encode, selector
 from evmesh.network.accounts import Account, derive_accounts
 from evmesh.network.client import NodeClient, RpcError, ask_all
+from evmesh.network.cluster.observer import WAIT_SECONDS
 from evmesh.network.failures import Failure
 from evmesh.network.load.constant_blobs import constant_sidecar, hashes_of
 from evmesh.network.load.contracts import bundled
@@ -38,7 +39,6 @@ BLOB_FEE: Final = 1000 * GWEI
 FUNDING: Final = 1000 * ETHER
 """The maximum for each sender."""
 TOKENS: Final = 10**24
-SETUP_SECONDS: Final = 60.0
 PROPAGATION_SECONDS: Final = 10.0
 """The time that the other nodes have to get the blocks with the setup."""
 COMPUTE_GAS: Final = 10_000_000
@@ -133,16 +133,19 @@ class Stage:
         chain_id: int,
         seed: bytes,
         sending_from: Callable[[Address], AbstractContextManager[object]] = nullcontext,
+        wait_seconds: float = WAIT_SECONDS,
     ) -> None:
         """It sends its transactions to the first of ``clients``. ``seed``: for the senders' keys.
 
-        ``sending_from`` keeps other commands from taking the same nonce. Raises Failure if no account has ether.
+        ``sending_from`` keeps other commands from taking the same nonce. ``wait_seconds``: for each transaction.
+        Raises Failure if no account has ether.
         """
         self._client = clients[0]
         self._clients = clients
         self._chain_id = chain_id
         self._seed = seed
         self._sending_from = sending_from
+        self._wait_seconds = wait_seconds
         self._last_included = ""
         """The hash of a transaction in the last block of the setup."""
         self._rich = [account for account in funded if self._client.balance(account.address) > ETHER]
@@ -218,7 +221,7 @@ class Stage:
         """Wait until all are in blocks of the first node."""
         heights = {}
         for transaction_hash in hashes:
-            inclusion = wait_included(self._client, transaction_hash, SETUP_SECONDS)
+            inclusion = wait_included(self._client, transaction_hash, self._wait_seconds)
             if not inclusion.succeeded:
                 raise Failure(
                     f"the load's own transaction {transaction_hash} failed in block #{inclusion.block_number}",

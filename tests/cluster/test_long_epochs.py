@@ -1,15 +1,17 @@
-"""With long slots or epochs, finality takes minutes. Whatever waits for it must allow for that by default."""
+"""With long slots or epochs, blocks and finality take minutes. Whatever waits must allow for that by default."""
 
 import pytest
 from click.testing import CliRunner
 
 from evmesh import Network
 from evmesh.network import demo
-from evmesh.network.cli import link_faults
+from evmesh.network.cli import link_faults, transactions
+from evmesh.network.cli.load import load
 from evmesh.network.cluster import aftermath, reorg, run_directory
 from evmesh.network.cluster.observer import clients_of
 from evmesh.network.cluster.readiness import wait_until
 from evmesh.network.failures import TimedOut
+from evmesh.network.load import workloads
 
 FIVE_EPOCHS = 5 * 64
 
@@ -67,3 +69,28 @@ def test_python_waits_for_finality_with_the_slots_of_ethereum():
         net.wait_seconds = 5
         with pytest.raises(TimedOut, match="within 5 s"):
             net.wait_finalized()
+
+
+@pytest.mark.parametrize(("consensus", "block_time"), [("pos", 12), ("pos", 60), ("bft", 120)])
+def test_python_waits_for_slow_blocks(consensus, block_time):
+    with Network(on="simulator", nodes=2, consensus=consensus, block_time=block_time) as net:
+        net.wait_blocks(7)
+        net.wait_included(net.send())
+        net.wait_finalized(net.send())
+        net.wait_seconds = 5
+        with pytest.raises(TimedOut, match="within 5 s"):
+            net.wait_blocks(2)
+
+
+def test_commands_wait_for_five_slow_blocks(shell, monkeypatch):
+    cluster = shell.up("--nodes", "1", block_time=600)
+    monkeypatch.setenv("XDG_STATE_HOME", str(shell.state))
+    for module in (transactions, workloads):
+        monkeypatch.setattr(module, "wait_included", tell_limit)
+    commands = [(transactions.send, "--to 1"), (transactions.send, "--to 1 --timeout 7"), (load, "--senders 1")]
+    try:
+        results = [CliRunner().invoke(command, f"--network {cluster.name} {options}") for command, options in commands]
+    finally:
+        cluster.close()
+        shell.run("down", cluster.name, "--remove", "--timeout", "3")
+    assert [result.exception.args for result in results] == [(3000,), (7,), (3000,)]
