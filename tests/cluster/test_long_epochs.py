@@ -83,10 +83,14 @@ def test_python_waits_for_slow_blocks(consensus, block_time):
 
 
 def test_commands_wait_for_five_slow_blocks(shell, monkeypatch):
+    def close_and_tell_limit(client, *arguments):
+        client.close()  # a command leaves that to the end of its process, but here the process goes on
+        tell_limit(*arguments)
+
     cluster = shell.up("--nodes", "1", block_time=600)
     monkeypatch.setenv("XDG_STATE_HOME", str(shell.state))
     for module in (transactions, workloads):
-        monkeypatch.setattr(module, "wait_included", tell_limit)
+        monkeypatch.setattr(module, "wait_included", close_and_tell_limit)
     commands = [(transactions.send, "--to 1"), (transactions.send, "--to 1 --timeout 7"), (load, "--senders 1")]
     try:
         results = [CliRunner().invoke(command, f"--network {cluster.name} {options}") for command, options in commands]
