@@ -92,7 +92,7 @@ def _allocation(network: str) -> dict[str, Any]:
     """Of ``address: balance`` or ``address: [balance, code, [[slot, value]...], nonce]`` in a JavaScript literal."""
     path = MODULES / "@ethereumjs" / "genesis" / "dist" / "cjs" / "genesisStates" / f"{network}.js"
     if not path.exists():
-        pytest.skip(f"{path} is not there: npm install @ethereumjs/genesis")
+        pytest.skip(f"{path} is not there: npm install @ethereumjs/client, which includes it")
     literal = path.read_text().partition(f"{network}Genesis = {{")[2].partition("};")[0]
     told = json.loads("{" + re.sub(r",(\s*[\]}])", r"\1", literal.replace("'", '"').rstrip().rstrip(",")) + "}")
     found = {}
