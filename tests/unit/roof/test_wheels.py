@@ -1,4 +1,4 @@
-"""Every dependency has a wheel for every promised platform and Python, and its oldest allowed version works.
+"""Every dependency has a wheel for every promised platform and Python, and its oldest and newest versions work.
 
 uv resolves for other platforms than this one; it asks the package index that pip is configured for here.
 """
@@ -83,6 +83,7 @@ def test_a_missing_wheel_is_noticed() -> None:
 
 USES_THE_LIBRARIES = (
     "tests/unit/crypto/test_bls12_381.py",
+    "tests/unit/crypto/test_hashes.py",
     "tests/unit/crypto/test_kzg.py",
     "tests/unit/crypto/test_secp256k1.py",
     "tests/unit/p2p/test_handshake.py",
@@ -91,12 +92,13 @@ USES_THE_LIBRARIES = (
 )
 
 
-def test_the_oldest_allowed_versions_work(tmp_path):
-    """pip keeps what a user's environment has, if pyproject.toml allows it."""
+@pytest.mark.parametrize("resolution", ["lowest-direct", "highest"])
+def test_the_oldest_and_newest_allowed_versions_work(tmp_path, resolution):
+    """Users can have other versions than the tests: pip keeps what is installed, and web3 holds pycryptodome back."""
     # another LLVM would compile the native machine again
     wanted = [one for one in PROJECT["dependencies"] if not one.startswith("llvmlite")]
     command = [sys.executable, "-m", "uv", "pip", "install", "--quiet", "--only-binary=:all:", f"--target={tmp_path}"]
-    command += ["--resolution=lowest-direct", "--index-strategy=unsafe-best-match", f"--python={sys.executable}"]
+    command += [f"--resolution={resolution}", "--index-strategy=unsafe-best-match", f"--python={sys.executable}"]
     done = subprocess.run([*command, *index_options(), *wanted], capture_output=True, text=True, cwd=os.sep)
     if done.returncode == NO_ANSWER:
         pytest.skip(f"no package index: {done.stderr.splitlines()[0]}")
