@@ -1,4 +1,4 @@
-"""Every dependency has a wheel for every promised platform and Python, and its oldest and newest versions work.
+"""Every dependency has a wheel for each promised platform and Python. Its oldest and newest allowed versions work.
 
 uv resolves for other platforms than this one; it asks the package index that pip is configured for here.
 """
@@ -94,7 +94,7 @@ USES_THE_LIBRARIES = (
 
 @pytest.mark.parametrize("resolution", ["lowest-direct", "highest"])
 def test_the_oldest_and_newest_allowed_versions_work(tmp_path, resolution):
-    """Users can have other versions than the tests: pip keeps what is installed, and web3 holds pycryptodome back."""
+    """pip keeps a user's older versions. A new install gets the newest, although web3 limits the tests' versions."""
     # another LLVM would compile the native machine again
     wanted = [one for one in PROJECT["dependencies"] if not one.startswith("llvmlite")]
     command = [sys.executable, "-m", "uv", "pip", "install", "--quiet", "--only-binary=:all:", f"--target={tmp_path}"]
