@@ -1,5 +1,7 @@
 """With long slots or epochs, blocks and finality take minutes. Whatever waits must allow for that by default."""
 
+import time
+
 import pytest
 from click.testing import CliRunner
 
@@ -8,7 +10,6 @@ from evmesh.network import demo
 from evmesh.network.cli import link_faults, transactions
 from evmesh.network.cli.load import load
 from evmesh.network.cluster import aftermath, reorg, run_directory
-from evmesh.network.cluster.observer import clients_of
 from evmesh.network.cluster.readiness import wait_until
 from evmesh.network.failures import TimedOut
 from evmesh.network.load import workloads
@@ -33,31 +34,42 @@ def cluster(shell, monkeypatch):
     shell.run("down", cluster.name, "--remove", "--timeout", "3")
 
 
-def test_heal_reorg_and_the_demo_wait_for_five_epochs(cluster, shell, monkeypatch):
+def split_into_branches(cluster):
+    """Wait until each node has built a block after the split.
+
+    Differing chains are not enough: a node may have received the other branch just before, and switch in the next slot.
+    """
+    cluster.json("partition", "n0/n1")
+    split_at = time.time()
+    wait_until(
+        lambda: all(int(client.block("latest")["timestamp"], 16) > split_at for client in cluster.clients),
+        120,
+        "a new block on each side",
+    )
+
+
+def test_heal_reorg_and_the_demo_wait_for_five_epochs(cluster, monkeypatch):
     monkeypatch.setattr(aftermath, "settled", tell_limit)
     monkeypatch.setattr(reorg, "settled", tell_limit)
     monkeypatch.setattr(demo, "wait_height", tell_limit)
     for module in (link_faults, reorg):
         monkeypatch.setattr(module, "patient", lambda seconds: seconds)
     run = run_directory.find(cluster.name)
-    clients = clients_of(run.network())
     limits = {}
 
     with pytest.raises(Limit) as ended:
-        demo.Demo(clients, cluster.accounts, run.network().chain_id, print).run()
+        demo.Demo(cluster.clients, cluster.accounts, run.network().chain_id, print).run()
     limits["demo"] = ended.value.args[0]
 
     for options in ([], ["--timeout", "7"]):
-        shell.run("partition", "n0/n1", "--network", cluster.name)
-        wait_until(lambda: reorg.watch(clients) is not None, 120, "two branches")
+        split_into_branches(cluster)
         result = CliRunner().invoke(link_faults.heal, ["--network", cluster.name, *options])
+        assert isinstance(result.exception, Limit), result.output
         limits[" ".join(["heal", *options])] = result.exception.args[0]
 
     with pytest.raises(Limit) as ended:
         reorg.bring_about(run, (["n0"], ["n1"]), 1, print)
     limits["reorg"] = ended.value.args[0]
-    for client in clients:
-        client.close()
     assert limits == {"demo": FIVE_EPOCHS, "heal": FIVE_EPOCHS, "heal --timeout 7": 7, "reorg": FIVE_EPOCHS}
 
 
