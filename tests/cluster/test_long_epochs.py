@@ -35,9 +35,10 @@ def cluster(shell, monkeypatch):
 
 
 def split_into_branches(cluster):
-    """Wait until each node has built a block after the split.
+    """Split the network, and wait until each node has built a new block.
 
-    Differing chains are not enough: a node may have received the other branch just before, and switch in the next slot.
+    Branches from an earlier split do not count: a node that has received the other one may switch to it in the next
+    slot.
     """
     cluster.json("partition", "n0/n1")
     split_at = time.time()

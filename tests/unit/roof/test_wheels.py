@@ -94,7 +94,10 @@ USES_THE_LIBRARIES = (
 
 @pytest.mark.parametrize("resolution", ["lowest-direct", "highest"])
 def test_the_oldest_and_newest_allowed_versions_work(tmp_path, resolution):
-    """pip keeps a user's older versions. A new install gets the newest, although web3 limits the tests' versions."""
+    """pip keeps the old versions that a user has, and installs the newest ones otherwise.
+
+    The other tests do not cover the newest ones, because web3 requires an older pycryptodome.
+    """
     # another LLVM would compile the native machine again
     wanted = [one for one in PROJECT["dependencies"] if not one.startswith("llvmlite")]
     command = [sys.executable, "-m", "uv", "pip", "install", "--quiet", "--only-binary=:all:", f"--target={tmp_path}"]
