@@ -7,8 +7,8 @@ from dataclasses import replace
 
 from evmesh.node.chain.chain import Chain
 from evmesh.node.evm.spec import Spec
-from evmesh.node.execution.calls import CallSetup
-from evmesh.node.execution.context import execution_context
+from evmesh.node.execution.calls import CallSetup, without_base_fee
+from evmesh.node.execution.context import ExecutionContext, execution_context
 from evmesh.node.execution.overrides import BlockOverrides, OverrideError, with_moved_precompiles
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import ZERO_HASH, Hash32
@@ -27,12 +27,14 @@ class CallBlock:
 
     header: Header
     setup: CallSetup
+    free_context: ExecutionContext
+    """The context for calls that pay no fees."""
     has_overrides: bool
     """Such calls never run on the event loop, because overrides can cause work that no gas pays for."""
 
 
 class CallBlocks:
-    """Keeps the last block without overrides, because most calls read the same one."""
+    """Keeps the last block without its overrides, because most calls read the same one."""
 
     def __init__(self, backend: Backend, blocks: BlockLookup) -> None:
         self._backend = backend
@@ -44,28 +46,36 @@ class CallBlocks:
     ) -> CallBlock:
         """The block for a call. Raises RpcError."""
         header, view = self._blocks.state(block)
-        has_overrides = state is not None or changes is not None
-        last = None if has_overrides else self._last
+        last = self._last
         # the header of an empty pending block is a new object each time
-        if last is not None and last.setup.view is view and (last.header is header or last.header == header):
-            return last
-        backend, chain = self._backend, self._backend.chain
-        spec = _rules(chain, header, changes)
+        if last is None or last.setup.view is not view or (last.header is not header and last.header != header):
+            context = self._context(header, self._backend.chain.spec_for(header))
+            setup = CallSetup(view, context, self._backend.limits.gas_cap)
+            last = self._last = CallBlock(header, setup, without_base_fee(context), has_overrides=False)
+        return last if state is None and changes is None else self._overridden(last, state, changes)
+
+    def _overridden(self, block: CallBlock, state: StateOverrides | None, changes: BlockOverrides | None) -> CallBlock:
+        """A copy with overrides. It shares the block's contexts if only accounts change, as for most calls."""
+        view, context, free_context = block.setup.view, block.setup.context, block.free_context
+        spec = context.spec if changes is None else _rules(self._backend.chain, block.header, changes)
         if state is not None:
             spec = _with_moves(spec, state)
             view = overridden(view, state.accounts)
-        context = execution_context(header, spec, backend.vm, chain.chain_id, _known_hashes(chain, header))
-        if changes is not None:
-            context = replace(context, block=changes.applied_to(context.block))
-        found = CallBlock(header, CallSetup(view, context, backend.limits.gas_cap), has_overrides)
-        if not has_overrides:
-            self._last = found
-        return found
+        if changes is not None or spec is not context.spec:
+            context = self._context(block.header, spec)
+            if changes is not None:
+                context = replace(context, block=changes.applied_to(context.block))
+            free_context = without_base_fee(context)
+        return CallBlock(block.header, CallSetup(view, context, block.setup.gas_cap), free_context, has_overrides=True)
+
+    def _context(self, header: Header, spec: Spec) -> ExecutionContext:
+        chain = self._backend.chain
+        return execution_context(header, spec, self._backend.vm, chain.chain_id, _known_hashes(chain, header))
 
 
-def _rules(chain: Chain, header: Header, changes: BlockOverrides | None) -> Spec:
+def _rules(chain: Chain, header: Header, changes: BlockOverrides) -> Spec:
     """The fork's rules for the block, with overridden number and time."""
-    if changes is not None and (changes.number is not None or changes.time is not None):
+    if changes.number is not None or changes.time is not None:
         header = replace(
             header,
             number=header.number if changes.number is None else changes.number,

@@ -6,21 +6,12 @@ Compiled code asks Python for each account and slot that its tables lack. That t
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 from typing import Any, TypeVar
 
 from evmesh.node.evm.frame import GasFloorReached
 from evmesh.node.evm.machine import BlockTables, MessageMachine, TransactionResult
 from evmesh.node.evm.outcome import Outcome
-from evmesh.node.execution.calls import (
-    CallRequest,
-    CallSetup,
-    Execute,
-    estimate_gas,
-    on_tables,
-    short_call,
-    without_base_fee,
-)
+from evmesh.node.execution.calls import CallRequest, CallSetup, Execute, estimate_gas, on_tables, short_call
 from evmesh.node.execution.transaction import warm_at_start
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.rpc.call_blocks import CallBlock
@@ -79,7 +70,7 @@ class CallTables:
 
 def _open(block: CallBlock, is_free: bool) -> _Opened | None:
     """None if the machine has no tables."""
-    setup = replace(block.setup, context=without_base_fee(block.setup.context)) if is_free else block.setup
+    setup = CallSetup(block.setup.view, block.free_context, block.setup.gas_cap) if is_free else block.setup
     context = setup.context
     if not isinstance(context.vm, MessageMachine):
         return None

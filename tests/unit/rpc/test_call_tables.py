@@ -7,6 +7,7 @@ import pytest
 
 from evmesh.node.evm.native import block_tables
 from evmesh.node.evm.native.block_tables import NativeTables
+from evmesh.node.rpc import call_blocks
 from evmesh.node.rpc.work_lane import Deadline
 from evmesh.node.state.view import TrieView
 from tests.unit.evm.conftest import native_machine as native_machine
@@ -136,7 +137,36 @@ async def test_overrides_count_only_for_their_call(native):
 
 async def test_nothing_is_kept_of_overrides(native):
     await native.ask("eth_call", {"to": at("d1")}, "latest", {RICH: {"balance": "0x1"}})
-    assert (native.api.lane_tables._opened, native.api.call_blocks._last) == (None, None)
+    assert native.api.lane_tables._opened is None
+    assert native.api.call_blocks._last.setup.view is native.chain.view_at(native.chain.head)
+
+
+@pytest.mark.parametrize("machine", [0, 1], ids=["plain", "native"])
+async def test_each_call_has_its_own_base_fee_time_and_precompiles(devnets, machine):
+    devnet = devnets[machine]
+    head, identity, paid = devnet.chain.head, "0x" + "00" * 19 + "04", {"gasPrice": hex(10**10)}
+    # returns the base fee, the time, and the size of what the precompile identity returns for one byte
+    code = "485f52" + "42602052" + "5f5f60015f60045afa50" + "3d604052" + "60605ff3"
+    state, changes = {at("ee"): {"code": "0x" + code}}, {"time": "0xffffffff", "baseFeePerGas": "0x7"}
+    moved = state | {identity: {"movePrecompileToAddress": at("ef")}}
+    cases = [
+        ({}, [state], [0, head.timestamp, 1]),
+        (paid, [state], [head.base_fee_per_gas, head.timestamp, 1]),
+        ({}, [state, changes], [0, 0xFFFFFFFF, 1]),
+        (paid, [state, changes], [7, 0xFFFFFFFF, 1]),
+        ({}, [moved], [0, head.timestamp, 0]),
+        (paid, [moved], [head.base_fee_per_gas, head.timestamp, 0]),
+    ]
+    for fees, overrides, expected in cases * 2:
+        output = await devnet.ask("eth_call", {"from": RICH, "to": at("ee"), **fees}, "latest", *overrides)
+        assert [int(output[start : start + 64], 16) for start in (2, 66, 130)] == expected
+
+
+async def test_overrides_of_accounts_need_no_new_context(native, monkeypatch):
+    await native.ask("eth_call", {"to": at("d1")})
+    monkeypatch.delattr(call_blocks, "execution_context")
+    monkeypatch.delattr(call_blocks, "without_base_fee")
+    assert int(await native.ask("eth_call", {"to": at("d1")}, "latest", {RICH: {"balance": "0x1"}}), 16) == 1
 
 
 async def test_an_estimate_makes_no_logs_and_stops_at_its_deadline(native, monkeypatch):
