@@ -16,7 +16,7 @@ from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.execution.block import block_size, item_size
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.scalars import Hash32
-from evmesh.node.types.blocks import Block, Header, split_body
+from evmesh.node.types.blocks import EMPTY_BODIES, Block, Header, split_body
 from evmesh.node.types.receipts import PackedReceipt, Receipt, decode_own_receipt, gas_and_log_count, split_own_receipts
 from evmesh.node.types.transaction_lists import size_of_all
 from evmesh.node.types.transactions import Transaction, encoding_in, from_block_item, restore_senders
@@ -92,6 +92,19 @@ class Contents:
         return ((receipt.cumulative_gas_used, receipt.log_count) for receipt in self.receipts)
 
 
+def empty_contents(header: Header, body: bytes) -> Contents:
+    """The contents of a block whose body is one of EMPTY_BODIES. Nothing is decoded or measured."""
+    contents = Contents(Block(header, (), (), None if body == EMPTY_BODIES[0] else ()))
+    contents.weight, contents.size = 0, _size(header, body)
+    return contents
+
+
+def _size(header: Header, body: bytes) -> int:
+    """As ``block_size``, from the body's encoding."""
+    start, stop, _ = rlp.payload_span(body, 0, len(body))
+    return item_size(len(header.encode()) + stop - start)
+
+
 class PackedContents(Contents):
     """The contents of a block as the database has them."""
 
@@ -101,8 +114,7 @@ class PackedContents(Contents):
         """``senders`` and ``offsets``: from ``known_senders`` and ``encode_offsets``, if stored. Raises RLPError."""
         without_transactions, transactions = split_body(header, body)
         super().__init__(without_transactions)
-        start, stop, _ = rlp.payload_span(body, 0, len(body))
-        self.size = item_size(len(header.encode()) + stop - start)
+        self.size = _size(header, body)
         self._transactions = transactions
         self._receipts = encoded_receipts = split_own_receipts(receipts)
         self.weight = packed_weight(body, receipts, len(transactions))

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
-from evmesh.node.chain.contents import Contents, PackedContents, packed_weight, weight
+from evmesh.node.chain.contents import Contents, PackedContents, empty_contents, packed_weight, weight
 from evmesh.node.chain.excerpts import Excerpt, encode_offsets, read_excerpt
 from evmesh.node.chain.ground import Ground, decode_ground
 from evmesh.node.chain.transaction_index import TransactionIndex
@@ -133,7 +133,7 @@ class ChainStore:
         if header is None or body is None:
             return None
         if body in EMPTY_BODIES:  # most blocks of a quiet network; each further read would take time
-            return Contents(decode_body(header, body))
+            return empty_contents(header, body)
         receipts = get(schema.receipts(block_hash))
         if receipts is None:
             return None

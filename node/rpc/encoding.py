@@ -7,7 +7,6 @@ of a pending transaction. Addresses are lower-case; only the keys of txpool_cont
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from functools import lru_cache
 from typing import Final
 
 from evmesh.node.chain.blooms import BlockSummary
@@ -16,11 +15,12 @@ from evmesh.node.chain.excerpts import Excerpt
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.evm.addresses import create_address
 from evmesh.node.evm.spec import GAS_PER_BLOB
+from evmesh.node.primitives.bounded_cache import BoundedCache
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.rpc.methods import Json
 from evmesh.node.types.access_lists import BlockAccessList, Changes
-from evmesh.node.types.blocks import HEADER_FIELDS, Block, Header, Withdrawal
+from evmesh.node.types.blocks import HEADER_FIELDS, Block, Header, Withdrawal, values_of
 from evmesh.node.types.compiled_logs import pack_template
 from evmesh.node.types.receipts import Log
 from evmesh.node.types.transactions import (
@@ -60,19 +60,22 @@ def checksum_address(address: Address) -> str:
 # --- blocks -------------------------------------------------------------------------------------
 
 
+_HEADER_JSON: Final = tuple((known.json, known.form.is_number) for known in HEADER_FIELDS.values())
+_HEADERS: Final[BoundedCache[Hash32, Json]] = BoundedCache(8)
+"""Clients ask for the newest block before each transaction."""
+
+
 def header(value: Header) -> Json:
     """A header, as in newHeads: a block without size, uncles and transactions."""
-    return {"hash": to_data(value.hash), **_header_fields(value)}
-
-
-@lru_cache(maxsize=8)  # clients ask for the newest block before each transaction
-def _header_fields(value: Header) -> Json:
-    answer: Json = {}
-    for name, known in HEADER_FIELDS.items():
-        content = getattr(value, name)
-        if content is not None:
-            answer[known.json] = to_quantity(content) if known.form.is_number else to_data(content)
-    return answer
+    block_hash = value.hash
+    answer = _HEADERS.get(block_hash)
+    if answer is None:
+        answer = {"hash": to_data(block_hash)}
+        for (name, is_number), content in zip(_HEADER_JSON, values_of(value), strict=True):
+            if content is not None:  # without to_data, because indexers read all blocks
+                answer[name] = to_quantity(content) if is_number else "0x" + content.hex()
+        _HEADERS.put(block_hash, answer)
+    return answer.copy()
 
 
 def block(value: Contents, full_transactions: bool) -> Json:

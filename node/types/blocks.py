@@ -105,7 +105,7 @@ class Header:
         """The RLP of all fields that are not None."""
         raw = self._raw
         if raw is None:
-            raw = rlp.encode([value for value in _VALUES(self) if value is not None])
+            raw = rlp.encode([value for value in values_of(self) if value is not None])
             remember(self, "_raw", raw)
         return raw
 
@@ -121,7 +121,7 @@ class Header:
 
 def changed(header: Header, **values: Any) -> Header:
     """A copy with other values, in less time than ``replace`` takes."""
-    return Header(**dict(zip(HEADER_FIELDS, _VALUES(header), strict=True), **values))
+    return Header(**dict(zip(HEADER_FIELDS, values_of(header), strict=True), **values))
 
 
 HEADER_FIELDS: Final[Mapping[str, HeaderField]] = {
@@ -132,7 +132,8 @@ HEADER_FIELDS: Final[Mapping[str, HeaderField]] = {
 """In the order of the RLP items."""
 LATER_FIELDS: Final = tuple(name for name, known in HEADER_FIELDS.items() if known.empty is not None)
 """The fields that headers of some forks do not have."""
-_VALUES: Final = attrgetter(*HEADER_FIELDS)
+values_of: Final = attrgetter(*HEADER_FIELDS)
+"""Returns the values of a header in that order."""
 _ALWAYS: Final = len(HEADER_FIELDS) - len(LATER_FIELDS)
 HEADER_ITEM_COUNTS: Final = (
     *(_ALWAYS + at for at, name in enumerate(LATER_FIELDS) if not HEADER_FIELDS[name].same_fork),

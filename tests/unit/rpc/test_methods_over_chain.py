@@ -45,6 +45,15 @@ async def test_identity(devnet: Any) -> None:
     assert await devnet.ask("eth_blockNumber") == "0x0"
 
 
+async def test_a_header_has_no_fields_of_a_block_that_was_read_before(busy: Any) -> None:
+    for number in ("0x1", "0x2", "0x1"):
+        block = await busy.ask("eth_getBlockByNumber", number, True)
+        header = await busy.ask("eth_getHeaderByNumber", number)
+        assert block.keys() - header.keys() == {"size", "uncles", "transactions", "withdrawals"}
+        assert header.items() <= block.items()
+        assert header["number"] == number
+
+
 async def test_blocks_by_number_hash_and_tag(busy: Any) -> None:
     block = await busy.ask("eth_getBlockByNumber", "0x1", True)
     assert [n(tx["transactionIndex"]) for tx in block["transactions"]] == [0, 1, 2]
