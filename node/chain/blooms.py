@@ -10,7 +10,8 @@ fast sync or an earlier version. Searches make these from the headers, and cache
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from itertools import compress, pairwise
+from functools import partial
+from itertools import compress, pairwise, repeat
 from struct import Struct
 from typing import Final, NamedTuple
 
@@ -40,6 +41,10 @@ class BlockSummary(NamedTuple):
     number: int
     hash: Hash32
     timestamp: int
+
+
+_new_summary: Final = partial(tuple.__new__, BlockSummary)
+"""Takes a tuple, and is quicker than the constructor."""
 
 
 class _Section(NamedTuple):
@@ -87,8 +92,8 @@ def _matching_rows(rows: bytes, groups: Sequence[Sequence[Sequence[int]]]) -> It
                     with_entry &= int.from_bytes(rows[_SUMMARY.size + position // 8 :: _ROW_BYTES]) >> position % 8
             with_this_group |= with_entry
         with_all_groups = with_this_group
-    for start in compress(starts, with_all_groups.to_bytes(len(starts))):
-        yield BlockSummary(*_SUMMARY.unpack_from(rows, start))
+    matching = compress(starts, with_all_groups.to_bytes(len(starts)))
+    return map(_new_summary, map(_SUMMARY.unpack_from, repeat(rows), matching))
 
 
 class BloomIndex:

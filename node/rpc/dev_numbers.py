@@ -88,11 +88,18 @@ def _each(change: Callable[[object], object], most: int) -> Callable[[object], o
     return lambda value: [*map(change, value)] if isinstance(value, list) and len(value) <= most else change(value)
 
 
+_FILTER_FIELDS: Final = {
+    **dict.fromkeys(("fromBlock", "toBlock"), _as_block),
+    **dict.fromkeys(("address", "blockHash"), _each(_with_0x, ADDRESSES_MAX)),
+    "topics": _each(_each(_with_0x, TOPIC_ALTERNATIVES_MAX), TOPIC_POSITIONS_MAX),
+}
+
+
 def _any_log_criteria(value: object) -> LogCriteria:
-    value = _with(value, _as_block, "fromBlock", "toBlock")
-    value = _with(value, _each(_with_0x, ADDRESSES_MAX), "address", "blockHash")
-    alternatives = _each(_with_0x, TOPIC_ALTERNATIVES_MAX)
-    return log_criteria(_with(value, _each(alternatives, TOPIC_POSITIONS_MAX), "topics"))
+    if isinstance(value, dict):
+        changed = {name: named(change, value[name], name) for name, change in _FILTER_FIELDS.items() if name in value}
+        value = value | changed
+    return log_criteria(value)
 
 
 def _any_call_trace_config(value: object) -> CallTraceConfig:
