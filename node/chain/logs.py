@@ -88,9 +88,9 @@ def stored_blocks(database: Database, blocks: Sequence[Header | BlockSummary]) -
 
 def _first_blocks(database: Database, blocks: Sequence[Header | BlockSummary]) -> list[StoredBlock]:
     """Read the first of these blocks, and further ones up to BYTES_READ_TOGETHER of receipts or bodies."""
-    hashes = [block.hash for block in blocks]
-    all_receipts = database.get_many(list(map(schema.receipts, hashes)), BYTES_READ_TOGETHER)
-    bodies = database.get_many(list(map(schema.body, hashes[: len(all_receipts)])), BYTES_READ_TOGETHER)
+    all_receipts = database.get_many([schema.receipts(block.hash) for block in blocks], BYTES_READ_TOGETHER)
+    blocks = blocks[: len(all_receipts)]
+    bodies = database.get_many([schema.body(block.hash) for block in blocks], BYTES_READ_TOGETHER)
     return [
         (block, rlp.EMPTY_LIST, b"") if receipts is None or body is None else (block, receipts, body)
         for block, receipts, body in zip(blocks, all_receipts, bodies, strict=False)

@@ -124,18 +124,10 @@ class LmdbDatabase:
             pending = self._pending
             try:
                 with self._environment.begin() as transaction:
-                    read, page_size = transaction.get, self._page_size
-                    for key in keys:  # without ``_read``: calling it takes half as long as LMDB's own lookup
-                        if key in pending:
-                            value = pending[key]
-                        else:
-                            value = read(key) if 0 < len(key) <= KEY_BYTES_MAX else None
+                    for key in keys:
+                        value = pending[key] if key in pending else self._read(transaction, key)
                         values.append(value)
-                        size = len(value) if value else 0
-                        self._entries_used += 1 + size // page_size
-                        if self._entries_used >= ENTRIES_BETWEEN_LOOKS:
-                            self._let_go(mapped_files.RESIDENT_MAX)
-                        enough_bytes -= size
+                        enough_bytes -= len(value or b"")
                         if enough_bytes <= 0:
                             break
             except lmdb.Error as error:
