@@ -44,7 +44,7 @@ class BlockSummary(NamedTuple):
 
 
 _new_summary: Final = partial(tuple.__new__, BlockSummary)
-"""Takes a tuple, and is quicker than the constructor."""
+"""Makes a BlockSummary from a tuple, in less time than the constructor takes."""
 
 
 class _Section(NamedTuple):

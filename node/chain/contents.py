@@ -93,7 +93,7 @@ class Contents:
 
 
 def empty_contents(header: Header, body: bytes) -> Contents:
-    """The contents of a block whose body is one of EMPTY_BODIES. Nothing is decoded or measured."""
+    """The contents of a block whose body is one of EMPTY_BODIES. Quicker than decoding the body."""
     contents = Contents(Block(header, (), (), None if body == EMPTY_BODIES[0] else ()))
     contents.weight, contents.size = 0, _size(header, body)
     return contents

@@ -55,7 +55,7 @@ class CallBlocks:
         return last if state is None and changes is None else self._overridden(last, state, changes)
 
     def _overridden(self, block: CallBlock, state: StateOverrides | None, changes: BlockOverrides | None) -> CallBlock:
-        """A copy with overrides. It shares the block's contexts if only accounts change, as for most calls."""
+        """A copy with overrides. Most only change accounts, and then the copy shares the block's contexts."""
         view, context, free_context = block.setup.view, block.setup.context, block.free_context
         spec = context.spec if changes is None else _rules(self._backend.chain, block.header, changes)
         if state is not None:

@@ -61,8 +61,9 @@ def checksum_address(address: Address) -> str:
 
 
 _HEADER_JSON: Final = tuple((known.json, known.form.is_number) for known in HEADER_FIELDS.values())
+"""For each field of a header: its name in JSON, and whether it is a number."""
 _HEADERS: Final[BoundedCache[Hash32, Json]] = BoundedCache(8)
-"""Clients ask for the newest block before each transaction."""
+"""The JSON of recent headers, because clients ask for the newest block before each transaction."""
 
 
 def header(value: Header) -> Json:

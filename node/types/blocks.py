@@ -133,7 +133,7 @@ HEADER_FIELDS: Final[Mapping[str, HeaderField]] = {
 LATER_FIELDS: Final = tuple(name for name, known in HEADER_FIELDS.items() if known.empty is not None)
 """The fields that headers of some forks do not have."""
 values_of: Final = attrgetter(*HEADER_FIELDS)
-"""Returns the values of a header in that order."""
+"""Returns a header's values in the order of HEADER_FIELDS."""
 _ALWAYS: Final = len(HEADER_FIELDS) - len(LATER_FIELDS)
 HEADER_ITEM_COUNTS: Final = (
     *(_ALWAYS + at for at, name in enumerate(LATER_FIELDS) if not HEADER_FIELDS[name].same_fork),
