@@ -54,6 +54,11 @@ def test_apply_gives_what_build_gave() -> None:
 R = BlockReason
 
 
+def test_a_copy_of_a_checked_block_with_other_transactions_is_checked_again() -> None:
+    WORLD.apply(BLOCK)
+    assert refusal(replace(BLOCK, transactions=BLOCK.transactions[::-1])).reason == R.INVALID_TRANSACTIONS_ROOT
+
+
 @pytest.mark.parametrize(
     ("fields", "reason"),
     [

@@ -158,3 +158,11 @@ def test_a_checked_transaction_is_checked_again_for_other_rules_chains_and_block
     ):
         with pytest.raises(InvalidTransaction):
             check_static(tx, spec, chain_id, gas_limit)
+
+
+def test_a_changed_copy_of_a_checked_transaction_is_checked_again() -> None:
+    tx = transaction()
+    check(tx)
+    with pytest.raises(InvalidTransaction) as refused:
+        check(replace(tx, gas_limit=20_999))
+    assert refused.value.reason == TransactionReason.INTRINSIC_GAS_TOO_LOW

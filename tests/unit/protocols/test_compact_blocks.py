@@ -48,6 +48,8 @@ class Network(Simulation):
         """The number of transactions."""
         self.on_compact: Callable[[str, Any], Any] = lambda name, compact: compact
         """Changes what a node gets."""
+        self.on_answer: Callable[[bytes], bytes] = lambda answer: answer
+        """Changes the answer to a request for missing transactions."""
         self.start()
         if dev:
             self.run_for(2000)
@@ -84,7 +86,7 @@ class Network(Simulation):
 
         async def served(peer: NodeId, payload: bytes) -> bytes:
             self.asked.append((len(payload) - 20) // 4)
-            return await serve(peer, payload)
+            return self.on_answer(await serve(peer, payload))
 
         node.switch.requests._servers[MISSING] = served
         compact._complete = lambda given: complete(self.on_compact(name, given))  # type: ignore[method-assign]
@@ -149,6 +151,52 @@ def test_missing_transactions_are_fetched_in_one_request(engine: str) -> None:
         assert network.whole == []
         assert network.asked == [7]
         network.check_same_chains()
+
+
+FALSE_ANSWERS: dict[str, Callable[[list[Any]], bytes]] = {
+    "no list": lambda wanted: rlp.encode(wanted[0]),
+    "no transaction": lambda wanted: rlp.encode([wanted[0][:-1]]),
+    "too many": lambda wanted: rlp.encode(wanted * 2),
+}
+
+
+@pytest.mark.parametrize("answer", FALSE_ANSWERS)
+def test_a_false_answer_costs_score_and_the_node_gets_the_whole(engine: str, answer: str) -> None:
+    with Network(engine) as network:
+        liars: list[NodeId] = []
+
+        def forget(name: str, compact: Any) -> Any:
+            if name == "n1":
+                pool = network.nodes[name].pool
+                pool.drop(pool.transactions()[0].hash)
+                liars.append(compact.peer)
+            return compact
+
+        network.on_compact = forget
+        network.on_answer = lambda real: FALSE_ANSWERS[answer](rlp.decode(real))
+        network.load()
+        assert network.all_have_it()
+        assert network.whole == ["n1"]
+        scores = {peer.node_id: peer.score for peer in network.nodes["n1"].switch.peers()}
+        assert scores.pop(liars[0]) < 0 <= min(scores.values())
+        network.check_same_chains()
+
+
+def test_a_node_asks_a_peer_for_one_list_of_transactions_at_a_time(engine: str) -> None:
+    """Else a peer that repeats a proposal and does not answer would make it keep a task and a list for each."""
+    with Network(engine) as network:
+
+        def repeat(name: str, compact: Any) -> Any:
+            if name == "n1":
+                node: Any = network.nodes[name]
+                node.pool.drop(node.pool.transactions()[0].hash)
+                CompactBlocks._complete(node._compact, compact)
+            return compact
+
+        network.on_compact = repeat
+        network.load()
+        assert network.all_have_it()
+        assert network.asked == [1]
 
 
 def test_a_node_that_cannot_complete_it_gets_the_whole(engine: str) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import weakref
+from contextlib import suppress
 from dataclasses import replace
 
 import pytest
@@ -284,6 +285,22 @@ def test_equal_bytes_are_decoded_once_while_the_transaction_is_in_use() -> None:
     del gossiped
     assert watched() is None, "what nobody uses takes no memory"
     assert decode(raw).sender == ADDRESS
+
+
+@pytest.mark.parametrize("kind", [LEGACY, FEE_MARKET])
+def test_bytes_that_differ_in_one_bit_are_not_taken_for_a_known_transaction(kind: int) -> None:
+    """Else a transaction with a false signature would get the sender of the real one."""
+    raw = replace(EIP155_UNSIGNED, type=kind, data=b"data").signed_by(KEY).encode()
+    known = decode(raw)
+    assert known.sender == ADDRESS
+    senders = []
+    for position in range(len(raw)):
+        forged = bytearray(raw)
+        forged[position] ^= 1
+        with suppress(InvalidTransaction):
+            senders.append(decode(bytes(forged)).sender)
+    assert len(senders) > len(raw) // 2
+    assert ADDRESS not in senders
 
 
 def test_a_typed_transaction_stands_as_a_string_and_a_legacy_one_as_a_list() -> None:
