@@ -71,6 +71,10 @@ class BranchWatch:
         first = self.fork + 1
         return len({chain[first] for chain in self._now.values() if first in chain}) <= 1
 
+    def length(self, name: str) -> int:
+        """How many blocks above the fork the last ``look`` found on a node."""
+        return len(self._now.get(name, ()))
+
     def left(self, name: str) -> dict[int, str]:
         """The blocks that a node has replaced, by number."""
         now = self._now[name]

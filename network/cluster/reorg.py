@@ -108,7 +108,8 @@ def bring_about(
         finally:  # heal the network even after an error
             _, board = change_board(run.path, lambda board: board.without(lambda fault: fault.action == cut))
             fault_hands.carry_out(run, board)
-        say(f"both sides have built {depth} blocks on #{branches.fork}; healed")
+        built = (f"{braced(side)} has built {branches.length(side[0])}" for side in sides)
+        say(f"blocks on #{branches.fork}: {', '.join(built)}; healed")
         after = settled(branches, patient(finality_seconds(branches.clients[0], SETTLE_SECONDS)))
         deepest = max(after.losses, key=lambda loss: loss.depth, default=Loss((), branches.fork, ()))
         losers = next((tuple(side) for side in sides if side[0] in deepest.nodes), ())

@@ -1,5 +1,8 @@
 """Engine pos on real processes: branches, their end, and lies; what was told to be final stays."""
 
+import json
+import re
+
 import pytest
 
 from evmesh.network.cluster.readiness import wait_height, wait_until
@@ -52,8 +55,12 @@ def test_a_reorganisation_on_order(pos):
     code, _, err = pos.run("reorg", "--depth", "1000")
     assert code == 2
     assert "is final, so only the" in err
-    done = pos.json("reorg", "--depth", "2")
-    assert done["depth"] >= 2
+    code, out, err = pos.run("reorg", "--depth", "2", "--json")
+    assert code == 0, err
+    done = json.loads(out)
+    built = {side: int(count) for side, count in re.findall(r"\{([\w,]+)\} has built (\d+)", err)}
+    assert len(built) == 2
+    assert done["depth"] >= built[",".join(done["losers"])] >= 2
     assert len(done["dropped"]) == done["depth"]
     for client in pos.clients:
         assert client.block(done["fork_number"] + 1)["hash"] != done["dropped"][0]
