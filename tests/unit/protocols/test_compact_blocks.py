@@ -183,7 +183,7 @@ def test_a_false_answer_costs_score_and_the_node_gets_the_whole(engine: str, ans
 
 
 def test_a_node_asks_a_peer_for_one_list_of_transactions_at_a_time(engine: str) -> None:
-    """Else a peer that repeats a proposal and does not answer would make it keep a task and a list for each."""
+    """Else a peer could repeat a proposal without answering, and the node would keep a task for each copy."""
     with Network(engine) as network:
 
         def repeat(name: str, compact: Any) -> Any:
