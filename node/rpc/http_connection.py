@@ -223,7 +223,7 @@ class HttpConnection(asyncio.Protocol):
         self._writable = True
         self._closing = False
         self._again = False
-        """``_answer_requests`` is scheduled on the event loop."""
+        """Whether requests in the buffer wait for the next turn of the event loop."""
         self.answered = 0
         """Number of requests. HttpPort closes the connection if it does not grow."""
 
@@ -267,7 +267,7 @@ class HttpConnection(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         """Answer the requests that are complete now."""
-        is_ready = self._task is None and self._writable
+        is_ready = self._task is None and self._writable and not self._again
         if is_ready and not self._received and not self._closing:
             # most reads are exactly one request with known headers, and that needs no buffer
             section, empty_line, body = data.partition(_END)
@@ -286,10 +286,9 @@ class HttpConnection(asyncio.Protocol):
 
     def _answer_requests(self) -> None:
         """Answer all complete requests in the buffer, up to the first one that has to wait."""
-        self._again = False
         for _ in range(YIELD_EVERY):
             transport = self._transport
-            if transport is None or self._closing or self._task is not None or not self._writable:
+            if transport is None or self._closing or self._task is not None or not self._writable or self._again:
                 return
             body = self._next_body(transport)
             if body is None:
@@ -300,9 +299,13 @@ class HttpConnection(asyncio.Protocol):
             if not self.busy and not self._received:
                 transport.resume_reading()
                 return
-        if self._received and not self._again:
+        if self._received:
             self._again = True
-            asyncio.get_running_loop().call_soon(self._answer_requests)
+            asyncio.get_running_loop().call_soon(self._next_turn)
+
+    def _next_turn(self) -> None:
+        self._again = False
+        self._answer_requests()
 
     def _answer(self, body: bytes) -> None:
         """Send the response at once, or from a task if the method has to wait."""

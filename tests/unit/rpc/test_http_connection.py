@@ -8,6 +8,7 @@ import sys
 import threading
 from collections.abc import AsyncIterator
 from dataclasses import replace
+from itertools import pairwise
 from types import SimpleNamespace
 from typing import Any, ClassVar
 
@@ -16,8 +17,9 @@ import pytest
 
 from evmesh.node.rpc import server
 from evmesh.node.rpc.backend import RpcLimits
+from evmesh.node.rpc.dispatch import YIELD_EVERY
 from evmesh.node.rpc.host_check import AccessPolicy
-from evmesh.node.rpc.http_connection import HEADS_KEPT, HeaderCache
+from evmesh.node.rpc.http_connection import HEADS_KEPT, READ_AHEAD_MAX, HeaderCache
 from evmesh.node.rpc.responses import JOINED_BYTES_MAX
 from evmesh.node.rpc.server import ServerConfig
 from evmesh.node.rpc.service import RpcService
@@ -289,6 +291,23 @@ async def test_a_client_that_does_not_read_gets_no_further_answers(port: Any) ->
         await asyncio.sleep(0.001)
     connection.resume_writing()
     assert [orjson.loads((await wire.answer())[2]) for _ in range(3)] == [ANSWER] * 3
+
+
+async def test_a_flood_of_requests_leaves_time_for_others_and_waits_in_the_socket(port: Any) -> None:
+    wire = await Wire.to(port)
+    await wire.ask(post())
+    (connection,) = port._port._connections
+    count = 20_000  # many reads of the socket
+    wire.writer.write(post() * count + post(CALL, b"Connection: close"))
+    responses = asyncio.create_task(wire.reader.read())
+    answered, buffered = [connection.answered], 0
+    while not responses.done():
+        await asyncio.sleep(0)
+        answered.append(connection.answered)
+        buffered = max(buffered, len(connection._received))
+    assert responses.result().count(b"200 OK") == count + 1
+    assert max(later - earlier for earlier, later in pairwise(answered)) < 2 * YIELD_EVERY  # old and new bytes
+    assert buffered <= READ_AHEAD_MAX + 2 * 256 * 1024  # two reads of asyncio
 
 
 async def test_idle_connections_are_closed(port: Any) -> None:
