@@ -17,7 +17,7 @@ from aiohttp import web
 from evmesh.node.primitives.json_rpc import INVALID_REQUEST
 from evmesh.node.primitives.kept_errors import without_frames
 from evmesh.node.rpc.api import Api
-from evmesh.node.rpc.dispatch import Dispatcher, error_answer
+from evmesh.node.rpc.dispatch import YIELD_EVERY, Dispatcher, error_answer
 from evmesh.node.rpc.errors import RpcError
 from evmesh.node.rpc.host_check import AccessPolicy
 from evmesh.node.rpc.http_connection import KEEPALIVE_SECONDS, HttpPort
@@ -112,6 +112,7 @@ class WebServer:
             ("GET", "/metrics"): self._get_metrics,
         }
         self._stopping = False
+        self._requests = 0
         self._aiohttp = web.Server(
             self._handle,
             request_factory=self._request,
@@ -148,6 +149,9 @@ class WebServer:
         )
 
     async def _handle(self, request: web.BaseRequest) -> web.StreamResponse:
+        self._requests += 1
+        if self._requests % YIELD_EVERY == 0:
+            await asyncio.sleep(0)  # from Python 3.12 on, aiohttp does not pause between the requests that it has read
         if len(request.headers.getall("Host", ())) > 1:  # older versions of aiohttp accept this
             return web.Response(status=400, text="more than one Host header\n")
         origin, host = request.headers.get("Origin"), request.headers.get("Host")

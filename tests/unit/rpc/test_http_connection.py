@@ -310,6 +310,18 @@ async def test_a_flood_of_requests_leaves_time_for_others_and_waits_in_the_socke
     assert buffered <= READ_AHEAD_MAX + 2 * 256 * 1024  # two reads of asyncio
 
 
+async def test_a_flood_of_unusual_requests_leaves_time_for_others(port: Any) -> None:
+    """From Python 3.12 on, aiohttp answers all requests that it has read without a pause."""
+    wire = await Wire.to(port)
+    count = 500
+    wire.writer.write(post(CALL, b"X-Unusual: 1") * count)
+    answered = [0]
+    while answered[-1] < count:
+        await asyncio.sleep(0)
+        answered.append(port._web._dispatcher._requests if port._web else 0)
+    assert max(later - earlier for earlier, later in pairwise(answered)) <= YIELD_EVERY
+
+
 async def test_idle_connections_are_closed(port: Any) -> None:
     silent, talking = await Wire.to(port), await Wire.to(port)
     silent.writer.write(post()[:-5])
