@@ -58,8 +58,9 @@ class WebSocketConnections:
         limits = self._api.backend.limits
         if not trusted:
             limits = replace(limits, message_bytes_max=limits.request_bytes_max)
+        # ``_read`` answers pings, because aiohttp would answer a flood of them without a pause
         socket = web.WebSocketResponse(
-            heartbeat=HEARTBEAT_SECONDS, max_msg_size=2 * limits.message_bytes_max, compress=False
+            heartbeat=HEARTBEAT_SECONDS, max_msg_size=2 * limits.message_bytes_max, compress=False, autoping=False
         )
         if not socket.can_prepare(request):
             return web.Response(status=400, text="not a WebSocket handshake\n")
@@ -110,6 +111,10 @@ class WebSocketConnections:
             messages += 1
             if messages % YIELD_EVERY == 0:
                 await asyncio.sleep(0)  # reading does not wait while messages are in the buffer
+            if message.type is WSMsgType.PING:
+                await socket.pong(message.data)
+            if message.type in (WSMsgType.PING, WSMsgType.PONG):
+                continue
             if message.type not in (WSMsgType.TEXT, WSMsgType.BINARY):
                 break
             body = message.data.encode("utf-8", "surrogatepass") if message.type is WSMsgType.TEXT else message.data

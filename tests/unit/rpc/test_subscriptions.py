@@ -107,6 +107,31 @@ async def test_other_tasks_run_between_the_requests_of_a_flood(connected: Any) -
     assert max(later - earlier for earlier, later in pairwise(counts)) <= YIELD_EVERY
 
 
+async def test_other_tasks_run_between_the_pings_of_a_flood(connected: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    _, socket, service = connected
+    await call(socket, "eth_chainId")
+    (served,) = service._web._websocket._open
+    pongs: list[bytes] = []
+    send_pong = served.pong
+
+    async def counted(data: bytes) -> None:
+        await send_pong(data)
+        pongs.append(bytes(data))
+
+    monkeypatch.setattr(served, "pong", counted)
+    pings = [b"%d" % number for number in range(500)]
+    for data in pings:
+        await socket.ping(data)
+        await socket.pong()
+    counts = [0]
+    while counts[-1] < len(pings):
+        await asyncio.sleep(0)
+        counts.append(len(pongs))
+    assert max(later - earlier for earlier, later in pairwise(counts)) <= YIELD_EVERY
+    assert pongs == pings
+    assert (await call(socket, "eth_chainId"))["result"] == hex(7331)
+
+
 async def test_a_slow_reader_is_cut_off(connected: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     _devnet, socket, _ = connected
     monkeypatch.setattr(subscriptions, "OUTBOX_MESSAGES_MAX", 0)
