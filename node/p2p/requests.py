@@ -37,7 +37,7 @@ class RequestTimedOut(RequestFailed):
 
 
 class RequestRefused(Exception):
-    """A server raises this to refuse a request. The peer gets the reason, and loses ``penalty`` points."""
+    """A server raises this to refuse a request. The peer gets the reason, and loses ``abs(penalty)`` points."""
 
     def __init__(self, reason: str, penalty: int = 0) -> None:
         super().__init__(reason)
@@ -155,7 +155,7 @@ class Requests:
         except RequestRefused as refused:
             peer.send_answer(Refusal(request.number, clip(str(refused))))
             if refused.penalty:
-                self._score(peer.node_id, -refused.penalty, f"{request.name}: {refused}")
+                self._score(peer.node_id, -abs(refused.penalty), f"{request.name}: {refused}")
         finally:
             self._serving[peer.node_id] -= 1
             if not self._serving[peer.node_id]:

@@ -166,7 +166,7 @@ class CompactBlocks:
         sent.asked_by[peer] = None
         positions = [int.from_bytes(part, "big") for part in _split(payload[MESSAGE_ID_BYTES:], POSITION_BYTES)]
         if positions != sorted(set(positions)) or not positions or positions[-1] >= len(sent.transactions):
-            raise RequestRefused("these are no positions in the block, in ascending order", -scoring.REJECTED)
+            raise RequestRefused("these are no positions in the block, in ascending order", scoring.REJECTED)
         return rlp.encode([sent.transactions[position] for position in positions])
 
     # --- the receiver ---

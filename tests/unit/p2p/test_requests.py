@@ -7,7 +7,11 @@ from typing import Any
 
 import pytest
 
+from evmesh.node.p2p import scoring
 from evmesh.node.p2p.requests import RequestFailed, RequestRefused, RequestTimedOut
+from evmesh.node.protocols.serving import Serving
+from evmesh.node.protocols.state_serving import StateServing
+from evmesh.node.storage.database import MemoryDatabase
 
 
 @pytest.fixture
@@ -54,6 +58,16 @@ def test_a_senseless_request_may_cost(two: Any) -> None:
     with pytest.raises(RequestFailed):
         ask(two, "block")
     assert two.members["b"].switch.peers()[0].score <= -29
+
+
+@pytest.mark.parametrize("name", ["decided", "headers", "state", "recent"])
+def test_a_malformed_request_of_a_sync_costs_score(two: Any, name: str) -> None:
+    b, no_chain = two.members["b"], None  # the request is refused before the chain is read
+    states = StateServing(no_chain, MemoryDatabase(), b.runtime)
+    b.switch.requests.serve(name, Serving(no_chain).serve if name == "decided" else getattr(states, name))
+    with pytest.raises(RequestFailed, match="refused"):
+        ask(two, name, b"\xff")
+    assert b.switch.peers()[0].score <= scoring.REJECTED + 1
 
 
 def test_a_deadline_is_kept_and_late_answers_are_dropped(two: Any) -> None:
