@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import struct
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final
 
 import msgpack
@@ -33,18 +33,21 @@ _pack: Final[Callable[[list[bytes]], bytes]] = msgpack.Packer().pack
 
 def join_batches(items: Iterable[bytes]) -> list[bytes]:
     """Encoded transactions as the payloads of batches."""
-    batches: list[bytes] = []
+    return list(batches_of(items))
+
+
+def batches_of(items: Iterable[bytes]) -> Iterator[bytes]:
+    """As ``join_batches``, but packs each batch only when the caller takes it."""
     gathered: list[bytes] = []
     size = 0
     for item in items:
         if gathered and (size + len(item) > BATCH_BYTES or len(gathered) >= BATCH_ITEMS_MAX):
-            batches.append(_pack(gathered))
+            yield _pack(gathered)
             gathered, size = [], 0
         gathered.append(item)
         size += len(item) + 5
     if gathered:
-        batches.append(_pack(gathered))
-    return batches
+        yield _pack(gathered)
 
 
 def split_batch(payload: bytes) -> list[bytes] | None:

@@ -40,6 +40,7 @@ from evmesh.node.protocols.transaction_messages import (
     HASHES_MAX,
     WANTED,
     WANTED_MAX,
+    batches_of,
     join_batches,
     split_batch,
     split_hashes,
@@ -321,7 +322,7 @@ class TransactionExchange:
             return IGNORE("peer is gone")
         found = [tx for tx in map(self._pool.get, hashes) if tx is not None]
         now_ms = self._runtime.clock.monotonic_ms()
-        for batch in join_batches(tx.encode() for tx in found if tx.type != BLOB):
+        for batch in batches_of(tx.encode() for tx in found if tx.type != BLOB):
             if not peer.served.take(now_ms, len(batch)):
                 return _HAS_ITS_SHARE
             self._switch.send(node_id, BATCH, self._stamp() + batch)

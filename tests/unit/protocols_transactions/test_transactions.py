@@ -22,6 +22,7 @@ from evmesh.node.protocols.seen_transactions import SEEN_MS
 from evmesh.node.protocols.transaction_messages import BATCH, HASHES, WANTED
 from evmesh.node.types.transactions import Transaction
 from tests.garbage import no_cycles
+from tests.peak_memory import peak_bytes
 from tests.unit.execution.world import transaction
 from tests.unit.protocols_transactions.pools import Pools
 from tests.unit.txpool.pool_world import follow
@@ -346,6 +347,14 @@ def test_fetching_without_end_meets_a_limit(pools: Pools) -> None:
     for _ in range(30):
         pools.judge("a", "b", WANTED, big.hash * 250)
     assert sum(len(payload) for *_, payload in pools.sent) <= transactions.SERVED_BYTES.burst + 200_000
+
+
+def test_nothing_is_packed_in_vain_for_a_peer_that_has_had_its_share(pools: Pools) -> None:
+    pools.mesh("a", "b")
+    big = transaction(0, data=bytes(100_000), gas_limit=5_000_000)
+    pools.hand_in("a", big)
+    pools.judge("a", "b", WANTED, big.hash * 250)
+    assert peak_bytes(pools.judge, "a", "b", WANTED, big.hash * 250) < 2_000_000, "it names 25 MB"
 
 
 def test_large_batches_are_split(pools: Pools) -> None:
