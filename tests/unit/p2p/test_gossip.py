@@ -258,3 +258,21 @@ def test_a_message_that_all_peers_get_in_parts_is_not_copied(world: Any) -> None
     connect(world, "ab")
     switch, payload = world.members["a"].switch, bytes(1_000_000)
     assert peak_bytes(switch.gossip.publish, "t", payload, switch.peer_ids()) < 100_000
+
+
+def test_other_tasks_run_between_messages_that_keep_a_handler_busy(world: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    connect(world, "ab")
+    b, order = world.members["b"], []
+    real_ms = b.runtime.clock.monotonic_ms
+    monkeypatch.setattr(b.runtime.clock, "monotonic_ms", lambda: real_ms() + order.count("m"))  # 1 ms for each
+
+    def judge(payload: bytes) -> Verdict:
+        order.append("m")
+        world.loop.call_soon(order.append, " ")
+        return IGNORE("")
+
+    b.judge = judge
+    for number in range(100):
+        world.members["a"].switch.send(b.switch.node_id, "t", b"%d" % number)
+    world.until(lambda: order.count("m") == 100)
+    assert max(map(len, "".join(order).split())) == gossip.TURN_MS
