@@ -163,8 +163,8 @@ class ConsensusDriver:
             switch.gossip.subscribe(LARGE_TOPIC, self._judge, self._judge_at_once)
             small = partial(self._judge, small=True), partial(self._judge_at_once, small=True)
             switch.gossip.subscribe(SMALL_TOPIC, *small)
-            switch.on_peer_up(lambda peer: self._put(PeerUp(self._now(), peer)))
-            switch.on_peer_down(lambda peer: self._put(PeerDown(self._now(), peer)))
+            switch.on_peer_up(lambda peer: self._hear(PeerUp(self._now(), peer)))
+            switch.on_peer_down(lambda peer: self._hear(PeerDown(self._now(), peer)))
 
     # --- main loop -------------------------------------------------------------------------------
 
@@ -196,8 +196,13 @@ class ConsensusDriver:
         return Started(self._now(), chain.head, *known, chain.finalized, blocks, validators, evidence)
 
     def _put(self, event: Input) -> None:
-        # needs no limit: these inputs come only from timers, jobs, connections and sync
+        # needs no limit: these inputs come only from timers, jobs and sync
         self._urgent.append(event)
+        self._wake.ring()
+
+    def _hear(self, event: MessageReceived | PeerUp | PeerDown) -> None:
+        # one queue for all three: if PeerDown overtook a peer's status, the engine would never forget that peer
+        self._heard.append(event)
         self._wake.ring()
 
     def _now(self) -> Moment:
@@ -310,8 +315,7 @@ class ConsensusDriver:
         height = self._codec.height_of(message)
         if height is not None:
             self.on_peer_height(peer, height)
-        self._heard.append(MessageReceived(at if small else self._now(), peer, message))
-        self._wake.ring()
+        self._hear(MessageReceived(at if small else self._now(), peer, message))
         return ACCEPT
 
     def _refuse(self, peer: NodeId, payload: bytes, kind: str, why: str) -> Verdict:

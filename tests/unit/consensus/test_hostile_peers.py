@@ -3,6 +3,7 @@
 Work is counted where it is done: signatures recovered, blocks decoded.
 """
 
+import asyncio
 import random
 from collections.abc import Callable
 from dataclasses import replace
@@ -10,6 +11,7 @@ from dataclasses import replace
 import pytest
 
 from evmesh.node.consensus.bft import messages as bft
+from evmesh.node.consensus.bft.early import PEERS_MAX
 from evmesh.node.consensus.bft.messages import NIL, NONE, ChainDomain, Kind, Proposal, Statement
 from evmesh.node.consensus.pos import messages as pos
 from evmesh.node.consensus.pos.checkpoints import Checkpoint
@@ -316,3 +318,23 @@ def test_the_memory_of_strikes_is_bounded():
         refusals.strike(number.to_bytes(32, "big"), 0, MEGABYTES)
     assert len(refusals._strikes) <= 256
     assert refusals.is_muted((999).to_bytes(32, "big"), 0)
+
+
+def test_peers_that_leave_after_a_status_do_not_use_up_the_places_of_others():
+    async def main():
+        cluster, node = await _network("bft")
+        status = bft.Status(1, 0, 0, -1).encode()
+        for number in range(PEERS_MAX):
+            visitor = NodeId(b"\x99" + number.to_bytes(31, "big"))
+            await node.switch.handlers[SMALL_TOPIC](visitor, status)
+            for callback in node.switch.downs:  # the goodbye is in the same frame, so the status still waits
+                callback(visitor)
+            await asyncio.sleep(0)
+        answered = []
+        node.driver.sender.send_decided = lambda effect: answered.append(effect.peer)
+        assert await _send(node, status) is VerdictKind.ACCEPT
+        await asyncio.sleep(0.1)
+        assert STRANGER in answered
+        await cluster.stop()
+
+    virtually(main())
