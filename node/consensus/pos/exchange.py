@@ -190,13 +190,17 @@ class Exchange:
 
     # --- answers -----------------------------------------------------------------------------------
 
+    def _given(self, peer: bytes) -> int:
+        """How many messages this peer has got in this slot."""
+        slot, given = self._answered.get(peer, (0, 0))
+        return given if slot == self._tree.store.slot else 0
+
     def _grant(self, peer: bytes, wanted: int) -> int:
         """How many of ``wanted`` messages may be sent to this peer in this slot. Counts them as sent."""
-        slot = self._tree.store.slot
-        at, given = self._answered.pop(peer, (slot, 0))
-        given = given if at == slot else 0
+        given = self._given(peer)
         granted = max(0, min(wanted, ANSWERED_MAX - given))
-        self._answered[peer] = (slot, given + granted)
+        self._answered.pop(peer, None)
+        self._answered[peer] = (self._tree.store.slot, given + granted)
         if len(self._answered) > PEERS_MAX:
             del self._answered[next(iter(self._answered))]
         return granted
@@ -235,6 +239,8 @@ class Exchange:
             return head in self._tree and self._tree.store.is_ancestor(root, head)
 
         for root in request.roots:
+            if self._given(peer) >= ANSWERED_MAX:
+                break  # before the search, which takes much longer than reading a request
             found = [
                 node.header.hash
                 for node in islice(self._tree.chain(root), ANCESTORS_MAX)
