@@ -77,6 +77,7 @@ from evmesh.node.p2p.verdict import ACCEPT, IGNORE, REJECT, Verdict
 from evmesh.node.p2p.wire import PAYLOAD_BYTES_MAX
 from evmesh.node.runtime.runtime import Runtime
 from evmesh.node.runtime.task_scope import TaskScope
+from evmesh.node.runtime.turn import Turn
 from evmesh.node.runtime.wakeup import Wakeup
 from evmesh.node.telemetry.logs import Log
 from evmesh.node.txpool.pool import TxPool
@@ -172,6 +173,7 @@ class ConsensusDriver:
         """Run until cancelled. An exception means a bug or a failing disk: the node must stop."""
         self._seconds_ahead = self._chain.seconds_ahead(self._chain.head)
         self._urgent.appendleft(self._started())  # the engine ignores inputs before this one
+        turn = Turn(self._runtime.clock)
         try:
             async with TaskScope("consensus") as scope:
                 scope.spawn(self._run_jobs(), "jobs")
@@ -180,8 +182,11 @@ class ConsensusDriver:
                     if not waiting:
                         await self._wake.wait()
                         continue
+                    turn.begin_item()
                     for effect in self.engine.handle(waiting.popleft()):
                         await self._perform(effect)
+                    if self._heard and turn.is_over():
+                        await asyncio.sleep(0)
         finally:
             for handle in self._timers.values():
                 handle.cancel()

@@ -37,6 +37,7 @@ from evmesh.node.p2p.wire import (
 )
 from evmesh.node.runtime.clock import Clock
 from evmesh.node.runtime.task_scope import TaskScope
+from evmesh.node.runtime.turn import Turn
 from evmesh.node.runtime.wakeup import Wakeup
 from evmesh.node.telemetry.logs import Log
 
@@ -51,8 +52,6 @@ IGNORED_MAX: Final = 4096
 FETCHES: Final = FetchBounds(keys_max=4096, keys_per_peer_max=1024, asked_per_peer_max=256, answer_ms=1000)
 TICK_MS: Final = 200
 """The time between late announcements, and between checks for overdue fetches."""
-TURN_MS: Final = 5
-"""When a topic's handler has worked for this time, other tasks run before it gets the next message."""
 
 
 class _State(Enum):
@@ -246,15 +245,13 @@ class Gossip:
 
     async def _judge(self, topic: str) -> None:
         inbox, handler = self._inboxes[topic], self._handlers[topic]
-        worked_ms = 0
+        turn = Turn(self._clock)
         while True:
-            letter = await inbox.take()  # does not pause while messages wait
-            began_ms = self._clock.monotonic_ms()
+            letter = await inbox.take()
+            turn.begin_item()
             verdict = await handler(letter.peer, letter.payload)
             self._settle(topic, letter.peer, letter.payload, letter.id, verdict)
-            worked_ms += self._clock.monotonic_ms() - began_ms
-            if worked_ms >= TURN_MS:
-                worked_ms = 0
+            if turn.is_over():
                 await asyncio.sleep(0)
 
     def _settle(self, topic: str, sender: NodeId, payload: bytes, name: MessageId | None, verdict: Verdict) -> None:

@@ -24,6 +24,7 @@ from evmesh.node.p2p.identity import NodeId
 from evmesh.node.p2p.verdict import VerdictKind
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.scalars import Hash32
+from evmesh.node.runtime.turn import TURN_MS
 from tests.builders import FALSE_BODIES, transfer
 from tests.driver_mesh import KEYS, Cluster, MeshNode, virtually
 
@@ -335,6 +336,45 @@ def test_peers_that_leave_after_a_status_do_not_use_up_the_places_of_others():
         assert await _send(node, status) is VerdictKind.ACCEPT
         await asyncio.sleep(0.1)
         assert STRANGER in answered
+        await cluster.stop()
+
+    virtually(main())
+
+
+def test_no_ancestors_are_searched_for_a_peer_that_has_had_its_blocks(monkeypatch):
+    async def main():
+        cluster, node = await _network("pos")
+        engine, peer = node.driver.engine, bytes(STRANGER)
+        request = pos.GetBlocksByRoot((node.chain.head.hash,) * pos.ROOTS_MAX)
+        while engine.exchange.on_by_root(peer, request):
+            pass
+        searches, chain = [], engine.tree.chain
+        monkeypatch.setattr(engine.tree, "chain", lambda root: searches.append(root) or chain(root))
+        assert not engine.exchange.on_by_root(peer, request)
+        assert not searches
+        assert engine.exchange.on_by_root(b"another peer", request)
+        await cluster.stop()
+
+    virtually(main())
+
+
+def test_other_tasks_run_between_messages_that_keep_the_engine_busy(monkeypatch):
+    async def main():
+        cluster, node = await _network("bft")
+        order, handle, clock = [], node.driver.engine.handle, node.driver._runtime.clock
+        real_ms = clock.monotonic_ms
+        monkeypatch.setattr(clock, "monotonic_ms", lambda: real_ms() + order.count("m"))  # 1 ms for each
+
+        def slowly(event):
+            order.append("m")
+            asyncio.get_running_loop().call_soon(order.append, " ")
+            return handle(event)
+
+        monkeypatch.setattr(node.driver.engine, "handle", slowly)
+        for _ in range(100):
+            await _send(node, bft.Status(1, 0, 0, -1).encode())
+        await cluster.until(lambda: order.count("m") >= 100)
+        assert max(map(len, "".join(order).split())) <= TURN_MS
         await cluster.stop()
 
     virtually(main())

@@ -12,6 +12,7 @@ from evmesh.node.p2p import gossip
 from evmesh.node.p2p.identity import NodeId
 from evmesh.node.p2p.scoring import ScoreRules
 from evmesh.node.p2p.verdict import ACCEPT, IGNORE, REJECT, Verdict
+from evmesh.node.runtime.turn import TURN_MS
 from tests.peak_memory import peak_bytes
 
 
@@ -275,4 +276,4 @@ def test_other_tasks_run_between_messages_that_keep_a_handler_busy(world: Any, m
     for number in range(100):
         world.members["a"].switch.send(b.switch.node_id, "t", b"%d" % number)
     world.until(lambda: order.count("m") == 100)
-    assert max(map(len, "".join(order).split())) == gossip.TURN_MS
+    assert max(map(len, "".join(order).split())) == TURN_MS
