@@ -162,7 +162,7 @@ class Requests:
                 del self._serving[peer.node_id]
 
     def on_answer(self, peer: Peer, answer: Response | Refusal) -> None:
-        """Called for an answer. A late answer is ignored; an answer without a request costs score."""
+        """Called for an answer. An answer without a request costs score. Late ones count for the rate of requests."""
         line = self._lines.get(peer.node_id)
         if line is None:
             return
@@ -171,8 +171,9 @@ class Requests:
             return
         future = line.pending.get(answer.number)
         if future is None or future.done():
-            return
-        if isinstance(answer, Response):
+            if not peer.limits["request"].take(peer.read_at_ms):
+                self._score(peer.node_id, scoring.FLOODED, "too many late answers")
+        elif isinstance(answer, Response):
             future.set_result(answer.payload)
         else:
             future.set_exception(RequestFailed(f"refused: {answer.reason}"))

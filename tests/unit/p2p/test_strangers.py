@@ -247,6 +247,15 @@ def test_answers_to_nothing_cost(world: Any, a: Any) -> None:
     assert "answers what was not asked" in a.log_text()
 
 
+def test_a_few_late_answers_are_free_and_a_flood_of_them_is_not(world: Any, a: Any) -> None:
+    stranger, late = Stranger(world, "s", "a"), encode(Response(0, b""))
+    stranger.send(frame_of([late] * 100))
+    assert a.switch.peers()[0].score == 0
+    stranger.send(frame_of([late] * 1000))
+    assert a.peer_names == []
+    assert "too many late answers" in a.log_text()
+
+
 def test_requests_at_once_are_bounded(world: Any, a: Any) -> None:
     running = 0
 
