@@ -9,7 +9,7 @@ RESPONSE_BYTES_MAX: Final = 64 * 1024 * 1024
 
 
 class NoAnswer(ConnectionError):
-    """The server cannot be reached, needed too long, or returned a status other than 200."""
+    """The server cannot be reached, needed too long, sent too much, or returned a status other than 200."""
 
 
 class HttpClient:
@@ -32,8 +32,8 @@ class HttpClient:
             async with self._session.post(
                 self._url, data=body, headers=headers, timeout=timeout, allow_redirects=False
             ) as response:
-                content = await response.content.read(RESPONSE_BYTES_MAX)
-                while len(content) < RESPONSE_BYTES_MAX and (more := await response.content.read(RESPONSE_BYTES_MAX)):
+                content = bytearray()
+                while len(content) <= RESPONSE_BYTES_MAX and (more := await response.content.readany()):
                     content += more
         except TimeoutError:
             raise NoAnswer(f"no answer within {timeout_seconds:g} s") from None
@@ -43,7 +43,9 @@ class HttpClient:
             raise NoAnswer(str(error) or type(error).__name__) from None
         if response.status != 200:
             raise NoAnswer(f"HTTP {response.status}: {content[:200].decode(errors='replace').strip()}")
-        return content
+        if len(content) > RESPONSE_BYTES_MAX:
+            raise NoAnswer(f"the response is longer than {RESPONSE_BYTES_MAX} bytes")
+        return bytes(content)
 
     async def close(self) -> None:
         """Close the connections."""
