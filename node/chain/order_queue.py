@@ -10,6 +10,8 @@ from typing import Final
 from evmesh.node.types.decisions import ORDERS_MAX, Ordered, Write
 
 WAITING_MAX: Final = 4096
+RECEIVED_BYTES_MAX: Final = 64 * 1024 * 1024
+"""For the waiting orders that have come from peers. A peer repeats an order that found no room."""
 TOGETHER_BYTES_MAX: Final = 128 * 1024
 """Several orders are decided or repeated together only up to this size, so that they can cross a slow link."""
 DONE_KEPT: Final = 256
@@ -33,6 +35,7 @@ class OrderQueue:
 
     def __init__(self) -> None:
         self._waiting: dict[bytes, Ordered] = {}
+        self._received_bytes: dict[bytes, int] = {}
         self._answers: dict[bytes, asyncio.Future[int]] = {}
         self._done: deque[tuple[bytes, ...]] = deque(maxlen=DONE_KEPT)
         self.on_added: Callable[[Ordered, bool], None] = lambda ordered, own: None
@@ -49,6 +52,13 @@ class OrderQueue:
         self.on_added(ordered, own)
         return True
 
+    def add_received(self, ordered: Ordered, size: int) -> bool:
+        """As ``add``, for an order that has come from a peer in ``size`` bytes."""
+        if sum(self._received_bytes.values()) + size > RECEIVED_BYTES_MAX or not self.add(ordered):
+            return False
+        self._received_bytes[ordered.id] = size
+        return True
+
     def answer_to(self, ordered: Ordered) -> asyncio.Future[int]:
         """Add an order of this node's client. The future gets the answer after the decision."""
         answer: asyncio.Future[int] = asyncio.get_running_loop().create_future()
@@ -58,8 +68,9 @@ class OrderQueue:
         return answer
 
     def drop(self, order_id: bytes) -> None:
-        """Remove an order, because its client has stopped waiting."""
+        """Remove an order."""
         self._waiting.pop(order_id, None)
+        self._received_bytes.pop(order_id, None)
 
     def waiting(self) -> Iterable[Ordered]:
         """All waiting orders, oldest first."""
@@ -85,7 +96,7 @@ class OrderQueue:
         done = tuple(ordered.id for ordered in orders)
         self._done.append(done)
         for order_id in done:
-            self._waiting.pop(order_id, None)
+            self.drop(order_id)
             answer = self._answers.get(order_id)
             if answer is not None and not answer.done():
                 answer.set_result(answers.get(order_id, 0))

@@ -69,4 +69,4 @@ class OrderExchange:
             return REJECT(str(error))
         if self._ledger.is_obsolete(ordered.id):  # a node that was cut off repeats it until it has caught up
             return IGNORE("decided already")
-        return ACCEPT if self._queue.add(ordered) else IGNORE("known, or decided already")
+        return ACCEPT if self._queue.add_received(ordered, len(payload)) else IGNORE("known, decided, or no room")

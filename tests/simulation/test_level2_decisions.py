@@ -13,8 +13,11 @@ from evmesh.network.simulator.simulation import Simulation
 from evmesh.network.wallet import Fees, build
 from evmesh.node.chain import order_queue
 from evmesh.node.chain.feed import NewHead
-from evmesh.node.primitives.scalars import GWEI
+from evmesh.node.primitives.scalars import GWEI, Address
+from evmesh.node.protocols.orders import ORDER_BYTES_MAX, ORDERS
 from evmesh.node.protocols.transaction_messages import BATCH
+from evmesh.node.types.decisions import ORDER_ID_BYTES, Ordered, Write
+from evmesh.node.types.operations import SetCode
 from evmesh.node.types.transactions import Transaction
 
 SOMEBODY = "0x" + "ab" * 20
@@ -186,3 +189,30 @@ def test_a_dropped_transaction_stays_dropped_after_a_restart(method: str) -> Non
         simulation.run_for(4_000)
         for node in simulation.nodes.values():
             assert [tx.hash for tx in node.pool.transactions()] == [kept.hash]
+
+
+def test_a_peer_cannot_fill_the_memory_with_orders(monkeypatch: pytest.MonkeyPatch) -> None:
+    def write(number: int, codes: int = 1) -> bytes:
+        operations = (SetCode(Address(bytes(20)), bytes(100_000)),) * codes
+        return Ordered(bytes([number]) * ORDER_ID_BYTES, Write(operations)).encode()
+
+    def send(*payloads: bytes) -> None:
+        for payload in payloads:
+            peer.switch.send(node.switch.node_id, ORDERS, payload)
+        simulation.run_for(300)
+
+    monkeypatch.setattr(order_queue, "RECEIVED_BYTES_MAX", 3 * len(write(0)))
+    with Simulation(1, blueprint=make_blueprint(1, dev=True)) as simulation:
+        simulation.start()
+        simulation.run_for(2_000)
+        node, peer = simulation.nodes["n0"], simulation.nodes["n1"]
+        simulation.partition(["n0", "n1"], ["n2", "n3"])  # nothing is decided
+        send(*map(write, range(5)))
+        assert len(node.ledger.queue) == 3
+        send(write(5, 1 + ORDER_BYTES_MAX // 100_000))
+        assert min(other.score for other in node.switch.peers()) < 0
+        simulation.heal()
+        assert simulation.run_until(lambda: not node.ledger.queue)
+        simulation.partition(["n0", "n1"], ["n2", "n3"])
+        send(*map(write, range(6, 11)))
+        assert len(node.ledger.queue) == 3, "decided orders make room"
