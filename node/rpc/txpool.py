@@ -10,6 +10,7 @@ from evmesh.node.primitives.scalars import Address
 from evmesh.node.rpc import encoding
 from evmesh.node.rpc.api import Api
 from evmesh.node.rpc.methods import Json, method
+from evmesh.node.txpool.pool import PoolContent
 from evmesh.node.types.transactions import Transaction
 
 ByNonce = Mapping[int, Transaction]
@@ -22,6 +23,10 @@ def _by_nonce(transactions: ByNonce, encode: Callable[[Transaction], Any]) -> Js
 def _by_sender(senders: Mapping[Address, ByNonce], encode: Callable[[Transaction], Any]) -> Json:
     """Transactions by sender and nonce. The addresses have checksums, as in geth."""
     return {encoding.checksum_address(sender): _by_nonce(senders[sender], encode) for sender in sorted(senders)}
+
+
+def _all(found: PoolContent, encode: Callable[[Transaction], Any]) -> Json:
+    return {"pending": _by_sender(found.pending, encode), "queued": _by_sender(found.queued, encode)}
 
 
 def _summary(tx: Transaction) -> str:
@@ -40,15 +45,7 @@ def status(api: Api) -> Json:
 @method("txpool_content")
 async def content(api: Api) -> Json:
     """All transactions by sender and nonce."""
-    found = api.backend.pool.content()
-
-    def content() -> Json:
-        return {
-            "pending": _by_sender(found.pending, encoding.pending_transaction),
-            "queued": _by_sender(found.queued, encoding.pending_transaction),
-        }
-
-    return await api.lane.run(content)
+    return await api.lane.run(_all, api.backend.pool.content(), encoding.pending_transaction)
 
 
 @method("txpool_contentFrom")
@@ -62,7 +59,6 @@ def content_from(api: Api, address: Address) -> Json:
 
 
 @method("txpool_inspect")
-def inspect(api: Api) -> Json:
+async def inspect(api: Api) -> Json:
     """All transactions by sender and nonce, each as a line of text."""
-    found = api.backend.pool.content()
-    return {"pending": _by_sender(found.pending, _summary), "queued": _by_sender(found.queued, _summary)}
+    return await api.lane.run(_all, api.backend.pool.content(), _summary)
