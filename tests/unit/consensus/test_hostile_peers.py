@@ -13,6 +13,7 @@ import pytest
 from evmesh.node.consensus.bft import messages as bft
 from evmesh.node.consensus.bft.early import PEERS_MAX
 from evmesh.node.consensus.bft.messages import NIL, NONE, ChainDomain, Kind, Proposal, Statement
+from evmesh.node.consensus.driver import INBOX_MAX
 from evmesh.node.consensus.pos import messages as pos
 from evmesh.node.consensus.pos.checkpoints import Checkpoint
 from evmesh.node.consensus.pos.messages import Attestation, SignedBlock
@@ -319,6 +320,18 @@ def test_the_memory_of_strikes_is_bounded():
         refusals.strike(number.to_bytes(32, "big"), 0, MEGABYTES)
     assert len(refusals._strikes) <= 256
     assert refusals.is_muted((999).to_bytes(32, "big"), 0)
+
+
+def test_the_inbox_of_the_engine_is_bounded():
+    async def main():
+        cluster, node = await _network("bft")
+        status = bft.Status(1, 0, 0, -1).encode()
+        verdicts = [await _send(node, status) for _ in range(INBOX_MAX + 1)]  # the engine gets no turn meanwhile
+        assert (verdicts[0], verdicts[-1]) == (VerdictKind.ACCEPT, IGNORE)
+        assert node.driver.inspect()["waitingMessages"] == INBOX_MAX
+        await cluster.stop()
+
+    virtually(main())
 
 
 def test_peers_that_leave_after_a_status_do_not_use_up_the_places_of_others():

@@ -11,13 +11,13 @@ from hypothesis import strategies as st
 
 from evmesh.node.p2p import discovery, inbox, outbox, scoring
 from evmesh.node.p2p.discovery import AddressBook, reachable_address
-from evmesh.node.p2p.fetch_table import FetchBounds, FetchTable
+from evmesh.node.p2p.fetch_table import ANNOUNCERS_MAX, FetchBounds, FetchTable
 from evmesh.node.p2p.identity import DialAddress, NodeId
 from evmesh.node.p2p.inbox import Letter, TopicInbox
 from evmesh.node.p2p.outbox import Outbox, OutboxOverflow
 from evmesh.node.p2p.rate_limit import Rate, TokenBucket
 from evmesh.node.p2p.scoring import ScoreRules, Scores
-from evmesh.node.p2p.wire import BATCH_BYTES
+from evmesh.node.p2p.wire import BATCH_BYTES, BATCH_MESSAGES_MAX
 
 
 def peer(number: int) -> NodeId:
@@ -144,6 +144,20 @@ def test_control_and_answers_overflow_loudly() -> None:
         box.put_answer(b"x")
 
 
+def test_control_messages_are_bounded_in_bytes() -> None:
+    box = Outbox()
+    box.put_control(bytes(outbox.CONTROL_BYTES_MAX))
+    with pytest.raises(OutboxOverflow, match="control"):
+        box.put_control(b"x")
+
+
+def test_a_frame_has_no_more_messages_than_peers_accept() -> None:
+    box = Outbox()
+    for number in range(BATCH_MESSAGES_MAX + 1):
+        box.put_topic(f"topic {number % 4}", b"x")
+    assert [len(box.take()), len(box.take())] == [BATCH_MESSAGES_MAX, 1]
+
+
 # --- the inbox ---
 
 
@@ -171,6 +185,12 @@ def test_a_peer_displaces_only_its_own_oldest() -> None:
     ]
     assert [letter.payload for letter in displaced] == [b"0", b"1", b"2"]
     assert [letter.payload for letter in drained(box, 2)] == [b"mine", b"3"]
+
+
+def test_a_peers_line_is_bounded_in_bytes() -> None:
+    box, first = TopicInbox(), Letter(peer(1), b"first", None)
+    assert box.put(first) == box.put(Letter(peer(1), bytes(inbox.BYTES_MAX - 5), None)) == []
+    assert box.put(Letter(peer(1), b"x", None)) == [first]
 
 
 def test_all_peers_together_are_bounded_and_the_longest_line_gives_way() -> None:
@@ -222,6 +242,15 @@ def test_a_lost_peer_passes_its_turn_on() -> None:
     table.drop_peer(peer(1))
     assert table.ask(peer(2), 0, 10) == [b"1", b"3"]
     assert len(table) == 2
+
+
+def test_few_announcers_of_a_key_are_kept() -> None:
+    table = FetchTable(BOUNDS)
+    for number in range(ANNOUNCERS_MAX + 1):
+        table.add(b"k", peer(number))
+    for number in range(ANNOUNCERS_MAX):
+        table.give_up(b"k", peer(number))
+    assert len(table) == 0
 
 
 def test_the_table_is_bounded() -> None:

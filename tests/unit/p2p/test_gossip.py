@@ -277,3 +277,16 @@ def test_other_tasks_run_between_messages_that_keep_a_handler_busy(world: Any, m
         world.members["a"].switch.send(b.switch.node_id, "t", b"%d" % number)
     world.until(lambda: order.count("m") == 100)
     assert max(map(len, "".join(order).split())) == TURN_MS
+
+
+def test_stored_and_ignored_messages_are_bounded(world: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(gossip, "STORED_BYTES_MAX", 300)
+    monkeypatch.setattr(gossip, "IGNORED_MAX", 4)
+    connect(world, "ab")
+    sender, receiver = (world.members[name] for name in "ab")
+    receiver.judge = lambda payload: IGNORE("")
+    for number in range(10):
+        sender.switch.gossip.publish("t", bytes([number]) * 100)
+    world.until(lambda: len(receiver.heard) == 10)
+    assert sender.switch.gossip._stored_bytes == 300
+    assert len(receiver.switch.gossip._ignored) == 4

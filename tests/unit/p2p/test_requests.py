@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from evmesh.node.p2p import scoring
+from evmesh.node.p2p import requests, scoring
 from evmesh.node.p2p.requests import RequestFailed, RequestRefused, RequestTimedOut
 from evmesh.node.protocols.serving import Serving
 from evmesh.node.protocols.state_serving import StateServing
@@ -100,6 +100,24 @@ def test_answers_find_their_questions_and_only_so_many_are_asked_at_once(two: An
     two.until(lambda: all(task.done() for task in tasks))
     assert [task.result() for task in tasks] == [b"%d" % n for n in range(60)]
     assert most <= 8
+
+
+@pytest.mark.parametrize(
+    ("limit", "reason"), [("WAITING_PER_PEER_MAX", "too many requests wait"), ("SERVED_MAX", "busy")]
+)
+def test_open_requests_are_bounded_on_both_sides(two: Any, monkeypatch: Any, limit: str, reason: str) -> None:
+    async def slow(peer: bytes, payload: bytes) -> bytes:
+        await asyncio.sleep(0.5)
+        return b"done"
+
+    monkeypatch.setattr(requests, limit, 3)
+    a, b = two.members["a"].switch, two.members["b"].switch
+    b.requests.serve("slow", slow)
+    first = [two.task("a", a.requests.request(b.node_id, "slow", b"", 5000)) for _ in range(3)]
+    with pytest.raises(RequestFailed, match=reason):
+        ask(two, "slow")
+    two.until(lambda: all(task.done() for task in first))
+    assert [task.result() for task in first] == [ask(two, "slow")] * 3
 
 
 def test_what_a_lost_peer_was_asked_fails_at_once(two: Any) -> None:

@@ -179,3 +179,10 @@ def test_reasons_are_made_fit_for_a_log_line() -> None:
 def test_message_ids_depend_on_topic_and_payload_and_where_one_ends() -> None:
     assert len({message_id("ab", b"c"), message_id("a", b"bc"), message_id("ab", b"cc"), message_id("b", b"c")}) == 4
     assert message_id("t", b"x") == message_id("t", b"x")
+
+
+def test_a_payload_above_the_limit_is_refused_although_it_fits_into_a_frame() -> None:
+    largest = Push("t", bytes(wire.PAYLOAD_BYTES_MAX))
+    assert decode_frame(frame_of([encode(largest)])) == [largest]
+    with pytest.raises(MalformedMessage, match="a payload is at most"):
+        decode_frame(frame_of([encode(Push("t", largest.payload + b"x"))]))

@@ -241,6 +241,12 @@ async def test_a_line_feed_alone_ends_no_header(port: Any) -> None:
     assert len(heads._known) == HEADS_KEPT
 
 
+async def test_a_body_that_is_too_long_is_refused_before_it_is_sent(port: Any) -> None:
+    wire = await Wire.to(port)
+    head, _, _ = post(bytes(100_001)).partition(b"\r\n\r\n")
+    assert (await wire.ask(head + b"\r\n\r\n"))[0] == 413
+
+
 async def test_at_most_so_many_at_once(port: Any) -> None:
     for _ in range(4):
         assert port._port.enter()

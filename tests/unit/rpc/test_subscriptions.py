@@ -132,6 +132,15 @@ async def test_other_tasks_run_between_the_pings_of_a_flood(connected: Any, monk
     assert (await call(socket, "eth_chainId"))["result"] == hex(7331)
 
 
+async def test_the_number_of_websockets_is_limited(connected: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    _, socket, service = connected
+    await call(socket, "eth_chainId")
+    monkeypatch.setattr("evmesh.node.rpc.websocket.CONNECTIONS_MAX", 1)
+    async with aiohttp.ClientSession() as session:
+        with pytest.raises(aiohttp.WSServerHandshakeError, match="503"):
+            await session.ws_connect(service.url)
+
+
 async def test_a_slow_reader_is_cut_off(connected: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     _devnet, socket, _ = connected
     monkeypatch.setattr(subscriptions, "OUTBOX_MESSAGES_MAX", 0)

@@ -137,6 +137,27 @@ def test_nesting_is_bounded() -> None:
         read_typed_data(document).digest()
 
 
+def test_the_nesting_of_arrays_is_bounded() -> None:
+    value: Any = True
+    for _ in range(DEPTH_MAX + 2):
+        value = [value]
+    types = {"Deep": [{"name": "all", "type": "bool" + "[]" * (DEPTH_MAX + 2)}]}
+    with pytest.raises(InvalidTypedData, match="nested deeper"):
+        read_typed_data({"types": types, "primaryType": "Deep", "message": {"all": value}}).digest()
+
+
+def test_the_numbers_of_types_and_members_are_bounded() -> None:
+    def read(types: int, members: int) -> TypedData:
+        fields = [{"name": f"m{number}", "type": "bool"} for number in range(members)]
+        return read_typed_data({"types": {f"T{number}": fields for number in range(types)}, "primaryType": "T0"})
+
+    assert read(typed_data.TYPES_MAX, typed_data.MEMBERS_MAX)
+    with pytest.raises(InvalidTypedData, match="at most 256 types"):
+        read(typed_data.TYPES_MAX + 1, 1)
+    with pytest.raises(InvalidTypedData, match="at most 256 members"):
+        read(1, typed_data.MEMBERS_MAX + 1)
+
+
 async def test_the_node_signs_for_its_accounts(rpc: Any) -> None:
     devnet = rpc.make_devnet(dev_keys={rpc.SENDER: rpc.KEY}, evmesh={"engine": "instant", "dev": True})
     sender = "0x" + rpc.SENDER.hex()
