@@ -73,7 +73,7 @@ from evmesh.node.consensus.validator_contract import ValidatorReader
 from evmesh.node.p2p import scoring
 from evmesh.node.p2p.identity import NodeId
 from evmesh.node.p2p.switch import Switch
-from evmesh.node.p2p.verdict import ACCEPT, IGNORE, REJECT, Verdict
+from evmesh.node.p2p.verdict import ACCEPT, IGNORE, NOTED, REJECT, Verdict
 from evmesh.node.p2p.wire import PAYLOAD_BYTES_MAX
 from evmesh.node.runtime.runtime import Runtime
 from evmesh.node.runtime.task_scope import TaskScope
@@ -321,7 +321,7 @@ class ConsensusDriver:
         if height is not None:
             self.on_peer_height(peer, height)
         self._hear(MessageReceived(at if small else self._now(), peer, message))
-        return ACCEPT
+        return NOTED if triage.only_here else ACCEPT
 
     def _refuse(self, peer: NodeId, payload: bytes, kind: str, why: str) -> Verdict:
         self._refusals.count(kind)

@@ -430,9 +430,13 @@ class Triage:
     why: str = ""
     hostile: bool = False
     """No honest node sends such a message, so the peer is penalised."""
+    only_here: bool = False
+    """The message speaks for the peer that has sent it. So it is not forwarded, and earns the peer no points."""
 
 
 WANTED = Triage(True)
+WANTED_HERE = Triage(True, only_here=True)
+"""For messages without a signature, such as statuses and requests."""
 
 
 class Engine(Protocol):

@@ -38,6 +38,10 @@ def IGNORE(why: str) -> Verdict:
     return Verdict(VerdictKind.IGNORE, why)
 
 
+NOTED: Final = IGNORE("")
+"""The node has used the message. It is not forwarded or logged, and the sender's score stays the same."""
+
+
 def REJECT(why: str) -> Verdict:
     """The message is invalid at any time. The sender loses score."""
     return Verdict(VerdictKind.REJECT, why)

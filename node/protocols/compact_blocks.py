@@ -24,7 +24,7 @@ from evmesh.node.p2p.identity import NodeId
 from evmesh.node.p2p.rate_limit import Rate, TokenBucket
 from evmesh.node.p2p.requests import RequestFailed, RequestRefused
 from evmesh.node.p2p.switch import Switch
-from evmesh.node.p2p.verdict import IGNORE, REJECT, Verdict
+from evmesh.node.p2p.verdict import IGNORE, NOTED, REJECT, Verdict
 from evmesh.node.p2p.wire import MESSAGE_ID_BYTES, PAYLOAD_BYTES_MAX, MessageId, message_id
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.frozen import frozen
@@ -57,9 +57,6 @@ TRIES: Final = Rate(20, 40)
 """How often a peer can make this node look for transactions."""
 COMPLETED_BYTES: Final = Rate(4 * 1024 * 1024, PAYLOAD_BYTES_MAX)
 """How many bytes of transactions a peer can make this node hash. A short list can name large ones, also many times."""
-
-NOTED: Final = IGNORE("")
-"""Neither changes the score nor is logged."""
 
 
 class _Sent:

@@ -27,7 +27,7 @@ from evmesh.node.p2p.fetch_table import FetchBounds, FetchTable
 from evmesh.node.p2p.identity import NodeId, short
 from evmesh.node.p2p.rate_limit import Rate, TokenBucket
 from evmesh.node.p2p.switch import Switch
-from evmesh.node.p2p.verdict import ACCEPT, IGNORE, REJECT, Verdict
+from evmesh.node.p2p.verdict import ACCEPT, IGNORE, NOTED, REJECT, Verdict
 from evmesh.node.primitives.bounded_cache import BoundedCache
 from evmesh.node.primitives.kept_errors import without_frames
 from evmesh.node.primitives.scalars import Hash32
@@ -85,8 +85,6 @@ SERVED_BYTES: Final = Rate(4 * 1024 * 1024, 16 * 1024 * 1024)
 """The rate limit for what one peer fetches."""
 
 
-NOTED: Final = IGNORE("")
-"""Neither changes the score nor is logged."""
 _HAS_ITS_SHARE: Final = IGNORE("it has fetched its share for now")
 _Reader: TypeAlias = Callable[[Mapping[Hash32, bytes]], Iterable[Transaction | InvalidTransaction]]
 

@@ -15,7 +15,7 @@ from evmesh.node.consensus.bft.messages import Certificate, Decided, Evidence, K
 from evmesh.node.consensus.bft.round_machine import RoundMachine
 from evmesh.node.consensus.bft.standing import HeightSurvey, Inquiry, Standing
 from evmesh.node.consensus.bft.vote_keeper import VoteKeeper, certificate_has_quorum
-from evmesh.node.consensus.engine import WANTED, ConsensusMessage, Triage
+from evmesh.node.consensus.engine import WANTED, WANTED_HERE, ConsensusMessage, Triage
 
 ROUNDS_AHEAD_MAX: Final = 50
 HEIGHTS_AHEAD_MAX: Final = 2
@@ -45,7 +45,7 @@ def triage_message(
     if isinstance(message, Statement):
         return _statement(message, machine, past.get(message.height))
     if isinstance(message, Status):
-        return WANTED
+        return WANTED_HERE
     if isinstance(message, Proposal):
         return _statement(message.statement, machine)
     if isinstance(message, Certificate):
@@ -56,7 +56,7 @@ def triage_message(
         return _evidence(message, machine, pool)
     if isinstance(message, Standing):
         return _NOT_ASKED if survey is None else survey.triage(message, machine.validators)
-    return WANTED if isinstance(message, Inquiry) else Triage(False, "unknown message", hostile=True)
+    return WANTED_HERE if isinstance(message, Inquiry) else Triage(False, "unknown message", hostile=True)
 
 
 def _statement(statement: Statement, machine: RoundMachine, past: VoteKeeper | None = None) -> Triage:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Mapping
 from typing import Final
 
-from evmesh.node.consensus.engine import WANTED, ConsensusMessage, Triage
+from evmesh.node.consensus.engine import WANTED, WANTED_HERE, ConsensusMessage, Triage
 from evmesh.node.consensus.pos.block_tree import BlockTree
 from evmesh.node.consensus.pos.exchange import Executing, WaitingBlocks
 from evmesh.node.consensus.pos.messages import (
@@ -38,7 +38,7 @@ def triage_message(
             return Triage(False, "evidence against an address that is no validator", hostile=True)
         return Triage(False, "evidence already known") if message.validator in pool.evidence else WANTED
     if isinstance(message, Status | GetBlocksByRoot | GetBlocksByRange):
-        return WANTED
+        return WANTED_HERE
     return Triage(False, "unknown message", hostile=True)
 
 

@@ -326,8 +326,8 @@ def test_the_inbox_of_the_engine_is_bounded():
     async def main():
         cluster, node = await _network("bft")
         status = bft.Status(1, 0, 0, -1).encode()
-        verdicts = [await _send(node, status) for _ in range(INBOX_MAX + 1)]  # the engine gets no turn meanwhile
-        assert (verdicts[0], verdicts[-1]) == (VerdictKind.ACCEPT, IGNORE)
+        for _ in range(INBOX_MAX + 1):
+            await _send(node, status)  # the engine gets no turn meanwhile
         assert node.driver.inspect()["waitingMessages"] == INBOX_MAX
         await cluster.stop()
 
@@ -346,7 +346,7 @@ def test_peers_that_leave_after_a_status_do_not_use_up_the_places_of_others():
             await asyncio.sleep(0)
         answered = []
         node.driver.sender.send_decided = lambda effect: answered.append(effect.peer)
-        assert await _send(node, status) is VerdictKind.ACCEPT
+        await _send(node, status)
         await asyncio.sleep(0.1)
         assert STRANGER in answered
         await cluster.stop()
