@@ -6,18 +6,23 @@ import pytest
 
 from evmesh.node.consensus.bft.candidates import PROPOSALS_PER_ROUND_MAX
 from evmesh.node.consensus.bft.early import PEERS_MAX, EarlyMessages
+from evmesh.node.consensus.bft.evidence_pool import EVIDENCE_AGE_MAX, EvidencePool
 from evmesh.node.consensus.bft.exchange import AnswerLimit
 from evmesh.node.consensus.bft.messages import NONE, Status
 from evmesh.node.consensus.bft.triage import DECIDED_AHEAD_MAX, ROUNDS_AHEAD_MAX
 from evmesh.node.consensus.engine import BuildPayload, MalformedMessage
 from evmesh.node.consensus.pos import state
-from evmesh.node.consensus.pos.messages import ATTESTATIONS_MAX, SLASHINGS_MAX, Body, decode_body
+from evmesh.node.consensus.pos.exchange import WAITING_MAX, WaitingBlocks
+from evmesh.node.consensus.pos.messages import ATTESTATIONS_MAX, SLASHINGS_MAX, Body, SignedBlock, decode_body
+from evmesh.node.consensus.proposal_fields import HEADER_BYTES_MAX, header_hash_of
 from evmesh.node.consensus.validators import VALIDATORS_MAX, Validator, ValidatorSet
+from evmesh.node.primitives import rlp
 from evmesh.node.primitives.scalars import ZERO_HASH, Address
 from tests.bft_bench import Bench
 from tests.builders import transfer
 from tests.driver_mesh import Cluster, virtually
-from tests.unit.consensus.pos.test_state import TRANSITION, Chain, convicting
+from tests.unit.consensus.pos.scenes import GENESIS, block_of
+from tests.unit.consensus.pos.test_state import RULES, TRANSITION, Chain, convicting
 
 PEERS = [number.to_bytes(32, "big") for number in range(PEERS_MAX + 1)]
 
@@ -59,6 +64,23 @@ def test_the_peers_that_bft_knows_and_answers():
     assert len(bench.engine._exchange.peer_heights) == PEERS_MAX
 
 
+def test_evidence_is_kept_until_no_block_may_include_it():
+    bench, pool = Bench(), EvidencePool()
+    old, new = bench.equivocation(1, height=1), bench.equivocation(2, height=2)
+    assert pool.add(old)
+    assert pool.add(new)
+    pool.forget_below(1 + EVIDENCE_AGE_MAX)
+    assert list(pool.known.values()) == [old, new]
+    pool.forget_below(2 + EVIDENCE_AGE_MAX)
+    assert list(pool.known.values()) == [new]
+
+
+def test_a_long_header_is_not_hashed():
+    assert header_hash_of(rlp.encode([[bytes(HEADER_BYTES_MAX - 6)], [], []]))
+    with pytest.raises(rlp.RLPError, match="too long"):
+        header_hash_of(rlp.encode([[bytes(HEADER_BYTES_MAX - 5)], [], []]))
+
+
 def test_a_block_has_no_more_bytes_than_the_engine_asks_for():
     async def main():
         cluster = Cluster()
@@ -97,3 +119,16 @@ def test_a_proposer_of_pos_packs_no_more_than_a_body_may_have(monkeypatch):
     assert len(votes) == 2
     assert TRANSITION.packed(chain.at(10), votes, []) == ((votes[0],), ())
     assert TRANSITION.packed(chain.at(10), [], slashings) == ((), (slashings[0],))
+
+
+def test_a_proposer_of_pos_displaces_only_its_own_waiting_blocks():
+    def orphan(proposer, slot):
+        body = Body(slot, RULES.validators.addresses[proposer], (), ())
+        return SignedBlock(block_of(RULES, GENESIS.header, body), body, bytes(65))
+
+    waiting, honest = WaitingBlocks(), orphan(0, 1000)
+    waiting.add(honest, None)
+    for slot in range(1, 2 * WAITING_MAX):
+        waiting.add(orphan(1, slot), None)
+    assert len(waiting) == WAITING_MAX
+    assert honest.block.hash in waiting

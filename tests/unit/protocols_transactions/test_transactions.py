@@ -318,6 +318,13 @@ def test_malformed_payloads_are_lies(pools: Pools, topic: str, payload: bytes) -
     assert pools.judge("a", "b", topic, payload) is VerdictKind.REJECT
 
 
+def test_a_batch_above_the_size_limit_is_not_read(pools: Pools) -> None:
+    pools.mesh("a", "b")
+    large = [transaction(0, nonce=nonce, data=bytes(100_000), gas_limit=5_000_000) for nonce in range(3)]
+    assert pools.judge("a", "b", BATCH, batch(*large)) is VerdictKind.REJECT
+    assert pools.judge("a", "b", BATCH, batch(*large[:2])) is VerdictKind.ACCEPT
+
+
 def test_a_batch_with_an_invalid_transaction_is_freed_at_once(pools: Pools) -> None:
     pools.mesh("a", "b")
     batch = bytes(msgpack.packb([transaction(0).encode(), b"\x02\xc1\x80"]))
