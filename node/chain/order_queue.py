@@ -11,7 +11,7 @@ from evmesh.node.types.decisions import ORDERS_MAX, Ordered, Write
 
 WAITING_MAX: Final = 4096
 RECEIVED_BYTES_MAX: Final = 64 * 1024 * 1024
-"""For the waiting orders that have come from peers. A peer repeats an order that found no room."""
+"""The total size of the waiting orders from peers. The queue refuses further ones; peers send them again later."""
 TOGETHER_BYTES_MAX: Final = 128 * 1024
 """Several orders are decided or repeated together only up to this size, so that they can cross a slow link."""
 DONE_KEPT: Final = 256

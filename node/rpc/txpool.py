@@ -25,7 +25,7 @@ def _by_sender(senders: Mapping[Address, ByNonce], encode: Callable[[Transaction
     return {encoding.checksum_address(sender): _by_nonce(senders[sender], encode) for sender in sorted(senders)}
 
 
-def _all(found: PoolContent, encode: Callable[[Transaction], Any]) -> Json:
+def _by_status(found: PoolContent, encode: Callable[[Transaction], Any]) -> Json:
     return {"pending": _by_sender(found.pending, encode), "queued": _by_sender(found.queued, encode)}
 
 
@@ -45,7 +45,7 @@ def status(api: Api) -> Json:
 @method("txpool_content")
 async def content(api: Api) -> Json:
     """All transactions by sender and nonce."""
-    return await api.lane.run(_all, api.backend.pool.content(), encoding.pending_transaction)
+    return await api.lane.run(_by_status, api.backend.pool.content(), encoding.pending_transaction)
 
 
 @method("txpool_contentFrom")
@@ -61,4 +61,4 @@ def content_from(api: Api, address: Address) -> Json:
 @method("txpool_inspect")
 async def inspect(api: Api) -> Json:
     """All transactions by sender and nonce, each as a line of text."""
-    return await api.lane.run(_all, api.backend.pool.content(), _summary)
+    return await api.lane.run(_by_status, api.backend.pool.content(), _summary)

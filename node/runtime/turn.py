@@ -7,6 +7,7 @@ from typing import Final
 from evmesh.node.runtime.clock import Clock
 
 TURN_MS: Final = 5
+"""A task that has worked for this time pauses before its next item."""
 
 
 class Turn:
