@@ -62,7 +62,10 @@ class Half(asyncio.Protocol):
     def eof_received(self) -> bool:
         """The sender has finished. Tell the other end after all waiting data."""
         self._ended = True
-        self._flush_end()
+        if self.other is None and self._proxy.policy.is_cut(*self.link):
+            self.break_off()  # a node dials all through a cut, and its failed attempts would use up the open files
+        else:
+            self._flush_end()
         return True
 
     def connection_lost(self, error: Exception | None) -> None:
@@ -190,7 +193,7 @@ class LinkProxy:
         self.chance = random.Random(seed)
         self._halves: dict[Half, None] = {}
         self._servers: list[asyncio.Server] = []
-        self._dials: dict[asyncio.Task[None], None] = {}
+        self._dials: dict[Half, asyncio.Task[None]] = {}
         self._changed = asyncio.Event()
 
     @staticmethod
@@ -208,7 +211,7 @@ class LinkProxy:
         """Stop listening and close all connections."""
         for server in self._servers:
             server.close()
-        for dial in list(self._dials):
+        for dial in self._dials.values():
             dial.cancel()
         for half in list(self._halves):
             half.break_off()
@@ -240,12 +243,14 @@ class LinkProxy:
         self._halves[half] = None
         if not half.dialled:
             dial = asyncio.get_running_loop().create_task(self._dial(half))
-            self._dials[dial] = None
-            dial.add_done_callback(lambda done: self._dials.pop(done, None))
+            self._dials[half] = dial
+            dial.add_done_callback(lambda _: self._dials.pop(half))
 
     def closed(self, half: Half) -> None:
         """Called when an end is closed."""
         self._halves.pop(half, None)
+        if half in self._dials:
+            self._dials[half].cancel()
 
     def faults_changed(self) -> None:
         """Called when the policy has changed. Updates the faulty links, and forwards data that need not wait."""

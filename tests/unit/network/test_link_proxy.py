@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 
 import pytest
 
@@ -129,6 +129,19 @@ async def test_who_dials_into_a_cut_gets_through_when_it_heals(pair):
     assert await heard(reader, 5) == b"hello"
     writer.close()
     other.close()
+
+
+async def test_nothing_is_kept_of_a_dial_that_gives_up_during_a_cut(pair):
+    pair.proxy.policy.cut("n0", "n1")
+    pair.proxy.faults_changed()
+    reader, writer = await asyncio.open_connection("127.0.0.1", pair.proxy.wiring.ports["n1", "n0"])
+    writer.write(b"hello")
+    writer.write_eof()
+    with suppress(ConnectionResetError):
+        assert await asyncio.wait_for(reader.read(), 5) == b""
+    writer.close()
+    await asyncio.sleep(0.01)
+    assert (len(pair.proxy._halves), len(pair.proxy._dials)) == (2, 0)
 
 
 async def test_delay_and_jitter_keep_the_order(pair):
