@@ -133,7 +133,7 @@ class Endpoint:
                     raise _Again(f"HTTP {response.status}", _seconds(response.headers.get("Retry-After")))
                 if response.status >= 300 and is_batch:
                     return None
-                answer = json.loads(await self._body(response, calls[0][0]))
+                answer = _json_of(await self._body(response, calls[0][0]))
                 if response.status >= 300 and not (isinstance(answer, dict) and "error" in answer):
                     raise RemoteFailed(self.place, calls[0][0], f"HTTP {response.status}")
         except TimeoutError:
@@ -145,8 +145,10 @@ class Endpoint:
         except aiohttp.ClientError as error:
             raise _Again(f"no connection ({type(error).__name__})") from None  # the error's text can contain the URL
         except ValueError:
-            raise _Again("the answer is not JSON") from None
-        if not is_batch:
+            raise RemoteFailed(self.place, calls[0][0], "cannot be sent; check the URL and the headers") from None
+        if answer is None:
+            raise _Again("the answer is not JSON")
+        if not is_batch or _is_rate_limit(answer):
             return [self._result(calls[0][0], answer)]
         if not isinstance(answer, list) or len(answer) != len(requests):
             return None
@@ -166,12 +168,26 @@ class Endpoint:
         if isinstance(error, dict):
             code = error.get("code")
             words = without_secrets(str(error.get("message", "")), self._url, self._source.headers)[:WORDS_MAX]
-            if code in _LIMIT_EXCEEDED:
+            if _is_rate_limit(answer):
                 raise _Again(words or "too many requests")
             raise RemoteFailed(self.place, method, words or f"error {code}", method_missing=code in _METHOD_MISSING)
         if not isinstance(answer, dict) or "result" not in answer:
             raise RemoteFailed(self.place, method, "the answer is no JSON-RPC")
         return answer["result"]
+
+
+def _json_of(body: bytes) -> Any:
+    """The body's value; None if it is not JSON, as the error pages of many servers."""
+    try:
+        return json.loads(body)
+    except (ValueError, RecursionError):
+        return None
+
+
+def _is_rate_limit(answer: Any) -> bool:
+    """Whether the answer says "too many requests". A server may send one such answer for a whole batch."""
+    error = answer.get("error") if isinstance(answer, dict) else None
+    return isinstance(error, dict) and error.get("code") in _LIMIT_EXCEEDED
 
 
 def _fallback_roots() -> ssl.SSLContext | None:

@@ -40,12 +40,12 @@ class Fetching:
         self._endpoints = [Endpoint(url, source) for url in source.urls]
         self._root = Hash32(bytes.fromhex(source.state_root[2:]))
         self._tag = hex(source.number)
-        self._wanted: dict[bytes, asyncio.Future[None]] = {}
-        self._running: dict[asyncio.Task[None], None] = {}
+        self._wanted: dict[bytes, asyncio.Task[str]] = {}
+        """The task that fetches each fact."""
 
     async def close(self) -> None:
         """Stop all requests, and close the connections."""
-        for task in list(self._running):
+        for task in self._wanted.values():
             task.cancel()
         for endpoint in self._endpoints:
             await endpoint.close()
@@ -55,17 +55,20 @@ class Fetching:
         unknown = [key for key in keys if self._facts.get(stored_as(key)) is None]
         cached = self._from_cache(unknown)
         missing = [key for key in unknown if stored_as(key) not in cached]
-        fresh = [key for key in missing if key not in self._wanted]
+        fresh = list(dict.fromkeys(key for key in missing if key not in self._wanted))
         if fresh:
-            loop = asyncio.get_running_loop()
-            asked = {key: loop.create_future() for key in fresh}
-            self._wanted.update(asked)
-            task = loop.create_task(self._fetch(asked))
-            self._running[task] = None
-            task.add_done_callback(lambda done: self._running.pop(done, None))
-        for key in missing:
-            if key in self._wanted:
-                await asyncio.shield(self._wanted[key])
+            task = asyncio.create_task(self._fetch(fresh))
+            task.add_done_callback(lambda _: self._forget(fresh))
+            self._wanted.update(dict.fromkeys(fresh, task))
+        for task in dict.fromkeys(self._wanted[key] for key in missing):
+            await asyncio.wait([task])  # a caller that is cancelled must not cancel it, because others may wait
+            problem = "the request was cancelled" if task.cancelled() else task.result()
+            if problem:
+                raise NotFetched(problem)
+
+    def _forget(self, keys: Sequence[bytes]) -> None:
+        for key in keys:
+            del self._wanted[key]
 
     async def read(self, keys: Sequence[bytes]) -> Facts:
         """The facts as they are stored; for an account also its code. Raises NotFetched."""
@@ -82,24 +85,19 @@ class Fetching:
             self._facts.add(facts)
         return facts
 
-    async def _fetch(self, asked: dict[bytes, asyncio.Future[None]]) -> None:
+    async def _fetch(self, keys: Sequence[bytes]) -> str:
+        """Fetch and store the facts. Returns why that failed, or an empty text."""
+        # a proof shows by itself that it is about the pinned block
+        checks = not self._source.proven or any(len(key) not in (ADDRESS_BYTES, SLOT_FACT_BYTES) for key in keys)
         try:
-            # a proof shows by itself that it is about the pinned block
-            checks = not self._source.proven or any(len(key) not in (ADDRESS_BYTES, SLOT_FACT_BYTES) for key in asked)
-            facts = await self._from_somebody(lambda endpoint: self._from(endpoint, list(asked)), checks)
+            facts = await self._from_somebody(lambda endpoint: self._from(endpoint, keys), checks)
             if self._cache is not None:
                 with taking_turns(self._cache) as cache:
                     cache.add(facts)
             self._facts.add(facts)
-            for future in asked.values():
-                future.set_result(None)
         except Exception as error:
-            for future in asked.values():
-                future.set_exception(error if isinstance(error, NotFetched) else NotFetched(str(error)))
-                future.exception()  # there may be nobody left who waits for it
-        finally:
-            for key in asked:
-                del self._wanted[key]
+            return str(error) or type(error).__name__
+        return ""
 
     async def ask(self, calls: Sequence[Call]) -> list[Any]:
         """The results of these calls, which are not stored. Raises NotFetched."""

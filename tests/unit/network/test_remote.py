@@ -43,6 +43,8 @@ class Remote:
         self.faults = set()
         self.calls = []
         self.requests = 0
+        self.held = None
+        """An event for which requests for accounts wait."""
 
     async def handle(self, request):
         self.requests += 1
@@ -51,9 +53,15 @@ class Remote:
             return web.Response(status=429, headers={"Retry-After": "0.01"})
         if "down" in self.faults:
             return web.Response(status=503)
+        if "no key" in self.faults:
+            return web.Response(status=401, text="invalid project id\n")
+        if "limited" in self.faults and self.requests < 3:
+            return web.json_response({"jsonrpc": "2.0", "id": None, "error": {"code": -32005, "message": "slow down"}})
         if isinstance(body, list) and "single" in self.faults:
             return web.json_response({"jsonrpc": "2.0", "id": None, "error": {"code": -32600, "message": "no batches"}})
         if isinstance(body, list):
+            if self.held is not None and body[-1]["method"] == "eth_getCode":
+                await self.held.wait()
             return web.json_response([self.answer(one) for one in body])
         return web.json_response(self.answer(body))
 
@@ -159,7 +167,7 @@ async def read_all(network):
     assert [facts.slot(TOKEN, number) for number in (1, 2, 3)] == [7, 300, 0]
 
 
-@pytest.mark.parametrize("fault", ["", "busy", "single"])
+@pytest.mark.parametrize("fault", ["", "busy", "limited", "single"])
 @pytest.mark.parametrize("proven", [True, False])
 async def test_values_are_the_remotes(tmp_path, fault, proven):
     remote = Remote()
@@ -176,6 +184,44 @@ async def test_equal_questions_are_asked_once(tmp_path):
     async with Network(tmp_path, [remote]) as network:
         await asyncio.gather(*(network.fetching.get([TOKEN]) for _ in range(4)))
     assert remote.calls.count("eth_getProof") == 1
+
+
+async def test_a_rate_limit_does_not_end_batches(tmp_path):
+    remote = Remote()
+    remote.faults = {"limited"}
+    async with Network(tmp_path, [remote]) as network:
+        await read_all(network)
+    assert remote.requests == 3
+
+
+async def test_a_failure_is_reported_although_another_fact_comes_later(tmp_path):
+    remote = Remote()
+    remote.faults = {"lies"}  # only about slots
+    remote.held = asyncio.Event()
+    async with Network(tmp_path, [remote]) as network:
+        account = asyncio.create_task(network.fetching.get([ANN]))
+        both = asyncio.create_task(network.fetching.get([ANN, slot(TOKEN, 1)]))
+        await asyncio.sleep(0)
+        with pytest.raises(NotFetched):
+            await network.fetching.get([slot(TOKEN, 1)])
+        remote.held.set()
+        await account
+        with pytest.raises(NotFetched, match="another value of slot 0x1"):
+            await both
+
+
+@pytest.mark.parametrize("turns", [1, 2])
+async def test_closing_ends_the_wait_for_a_fact(tmp_path, turns):
+    remote = Remote()
+    remote.held = asyncio.Event()
+    async with Network(tmp_path, [remote]) as network:
+        waiting = asyncio.create_task(network.fetching.get([ANN]))
+        for _ in range(turns):  # after one turn the request has not begun
+            await asyncio.sleep(0)
+        await network.fetching.close()
+        remote.held.set()
+        with pytest.raises(NotFetched, match="cancelled"):
+            await asyncio.wait_for(waiting, 5)
 
 
 async def test_a_lie_is_refused_by_name(tmp_path):
@@ -195,7 +241,9 @@ async def test_the_next_url_is_asked(tmp_path, fault):
         await read_all(network)
 
 
-@pytest.mark.parametrize(("fault", "cause"), [("down", "HTTP 503, 3 times"), ("pruned", "missing trie node")])
+@pytest.mark.parametrize(
+    ("fault", "cause"), [("down", "HTTP 503, 3 times"), ("no key", "HTTP 401"), ("pruned", "missing trie node")]
+)
 async def test_what_cannot_be_had_is_named_without_the_key(tmp_path, fault, cause):
     remote = Remote()
     remote.faults = {fault}
@@ -204,6 +252,13 @@ async def test_what_cannot_be_had_is_named_without_the_key(tmp_path, fault, caus
             await network.fetching.get([ANN])
         assert cause in str(refused.value)
         assert KEY not in str(refused.value)
+
+
+async def test_a_request_that_cannot_be_sent_is_not_blamed_on_the_answer(tmp_path):
+    async with Network(tmp_path, [Remote()], headers=(("X-Key", f"{KEY}\rx"),)) as network:
+        with pytest.raises(NotFetched, match="check the URL and the headers") as refused:
+            await network.fetching.get([ANN])
+    assert KEY not in str(refused.value)
 
 
 @pytest.mark.parametrize("other", [{"proven": False}, {"state_root": "0x" + "11" * 32}])
