@@ -106,6 +106,13 @@ class HeaderCache:
         return Head(length, is_last) if self._policy.host_allowed(host.decode()) else None
 
 
+class NoFastPath(HeaderCache):
+    """Accepts no header section, so that aiohttp handles all requests."""
+
+    def read(self, head: bytes) -> None:
+        """Always None."""
+
+
 class HttpPort:
     """Counts and closes connections. ``now_ms``: wall time, Unix milliseconds.
 

@@ -16,7 +16,7 @@ from evmesh.node.rpc.api import Api
 from evmesh.node.rpc.backend import RpcLimits
 from evmesh.node.rpc.dispatch import Dispatcher
 from evmesh.node.rpc.host_check import AccessPolicy
-from evmesh.node.rpc.http_connection import HeaderCache, HttpConnection, HttpPort
+from evmesh.node.rpc.http_connection import HeaderCache, HttpConnection, HttpPort, NoFastPath
 from evmesh.node.runtime.transport import open_port
 from evmesh.node.telemetry.metrics import Metrics
 
@@ -77,10 +77,10 @@ class RpcServer:
         self.dispatcher = dispatcher
         self._backend = api.backend
         self._address = (config.host, config.port)
-        self._guarded = guard is not None
         policy = AccessPolicy(config.allowed_hosts, config.cors_origins)
         bytes_max = limits.request_bytes_max
-        self._header_cache = HeaderCache(policy, bytes_max)
+        # only aiohttp reads the Authorization header, so with a guard it must get all requests
+        self._header_cache = HeaderCache(policy, bytes_max) if guard is None else NoFastPath(policy, bytes_max)
         self._port = HttpPort(limits.connections_max, api.backend.runtime.clock.now_ms, self._web_connections)
         self._web_arguments = (api, self._port, policy, bytes_max, dispatcher, restricted, metrics, guard)
         self._web: _Web | None = None
@@ -100,11 +100,9 @@ class RpcServer:
 
     async def start(self) -> None:
         """Open the port. Raises PortBusy, or OSError if this machine does not have the address."""
-        # an HttpConnection reads no Authorization header
-        protocol = (await self._web_server()).protocol if self._guarded else self._connection
         host, port = self._address
         try:
-            self._listener = await open_port(protocol, host, port, BACKLOG)
+            self._listener = await open_port(self._connection, host, port, BACKLOG)
         except OSError as error:
             if error.errno == errno.EADDRINUSE:
                 raise PortBusy(

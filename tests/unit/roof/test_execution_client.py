@@ -1,6 +1,7 @@
 """``--datadir`` with the Engine API: over real sockets, only for who knows the secret."""
 
 import asyncio
+import contextlib
 import json
 import re
 import sys
@@ -11,6 +12,7 @@ import pytest
 
 from evmesh.node import __main__ as program
 from evmesh.node.datadir import ChainServer, DataDir, EngineAddress
+from evmesh.node.rpc.engine_port import CONNECTIONS_MAX
 from evmesh.node.rpc.engine_token import make_token, token_problem
 from evmesh.node.rpc.server import ServerConfig
 from evmesh.node.runtime.runtime import system_runtime
@@ -62,6 +64,17 @@ async def test_the_port_is_for_who_knows_the_secret(server):
             assert "engine_newPayloadV4" in (await socket.receive_json())["result"]
         async with session.post(server.rpc.url, data=HEAD) as response:  # the other port does not have the methods
             assert (await response.json())["error"]["code"] == -32601
+
+
+async def test_the_port_has_a_limit_for_connections(server):
+    connections = [await asyncio.open_connection(*server.engine.address) for _ in range(CONNECTIONS_MAX + 1)]
+    with contextlib.suppress(ConnectionResetError):
+        assert await asyncio.wait_for(connections[-1][0].read(), 5) == b""
+    reader, writer = connections[-2]
+    writer.write(f"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(HEAD)}\r\n\r\n{HEAD}".encode())
+    assert await reader.readline() == b"HTTP/1.1 401 Unauthorized\r\n"
+    for _, writer in connections:
+        writer.close()
 
 
 async def test_vhosts_allows_public_names_on_both_ports(tmp_path):
