@@ -121,10 +121,11 @@ class Half(asyncio.Protocol):
     def _schedule(self) -> None:
         if self._timer is None and self._waiting and not self._proxy.policy.is_cut(*self.link):
             wait_ns = max(0, self._waiting[0][0] - self._proxy.now_ns())
-            self._timer = asyncio.get_running_loop().call_later(wait_ns / 1e9, self._deliver)
+            self._timer = asyncio.get_running_loop().call_later(wait_ns / 1e9, self.deliver)
 
-    def _deliver(self) -> None:
-        self._timer = None
+    def deliver(self) -> None:
+        """Forward the data that is due, unless the link is cut."""
+        self._stop_timer()
         if self._proxy.policy.is_cut(*self.link) or self.other is None or self.other.transport is None:
             return
         now_ns = self._proxy.now_ns()
@@ -153,24 +154,21 @@ class Half(asyncio.Protocol):
         else:
             self.transport.resume_reading()
 
-    def faults_changed(self) -> None:
-        """Apply new conditions to waiting data. Without a fault it is forwarded at once."""
+    def delay_again(self) -> None:
+        """Treat the waiting data as if it came now, because the link has another condition."""
+        waiting, self._waiting = self._waiting, deque()
+        self._waiting_bytes = self._last_ns = 0
+        for _, data in waiting:
+            self._delay(data)
+
+    def _stop_timer(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
-        if self.link not in self._proxy.faulty:
-            self._last_ns = 0
-            self._waiting = deque((0, data) for _, data in self._waiting)
-            self._deliver()
-            self._flush_end()
-        else:
-            self._schedule()
 
     def break_off(self) -> None:
         """Close both ends at once, as with a TCP reset."""
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None
+        self._stop_timer()
         self._waiting.clear()
         for half in (self, self.other):
             if half is not None and half.transport is not None:
@@ -184,12 +182,12 @@ def _write(transport: asyncio.Transport, data: bytes) -> None:
 
 
 class LinkProxy:
-    """All links of a network. ``faulty``: the links with a fault."""
+    """All links of a network. ``faulty``: the links with a fault, and their conditions."""
 
     def __init__(self, wiring: Wiring, seed: int) -> None:
         self.wiring = wiring
         self.policy = LinkPolicy(default=LinkCondition(delay_ms=0.0))
-        self.faulty: dict[Link, None] = {}
+        self.faulty: dict[Link, LinkCondition] = {}
         self.chance = random.Random(seed)
         self._halves: dict[Half, None] = {}
         self._servers: list[asyncio.Server] = []
@@ -235,8 +233,8 @@ class LinkProxy:
             far.break_off()
             return
         near.other, far.other = far, near
-        near.faults_changed()
-        far.faults_changed()
+        near.deliver()
+        far.deliver()
 
     def opened(self, half: Half) -> None:
         """Called for a new end of a connection. If a node has dialled it, the proxy then dials the other end."""
@@ -254,15 +252,20 @@ class LinkProxy:
 
     def faults_changed(self) -> None:
         """Called when the policy has changed. Updates the faulty links, and forwards data that need not wait."""
-        policy = self.policy
+        policy, before = self.policy, self.faulty
         self.faulty = {
-            link: None
+            link: policy.condition(*link)
             for link in self.wiring.ports
             if policy.is_cut(*link) or policy.condition(*link) != policy.default
         }
+        changed = {link for link in self.wiring.ports if before.get(link) != self.faulty.get(link)}
+        for link in changed:
+            policy.forget_backlog(*link)
         self._changed.set()
         for half in list(self._halves):
-            half.faults_changed()
+            if half.link in changed:
+                half.delay_again()
+            half.deliver()
 
     def reset(self, source: str, target: str) -> None:
         """Close all connections between two nodes, in both directions."""

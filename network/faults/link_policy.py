@@ -113,6 +113,10 @@ class LinkPolicy:
         """Set a link back to the default condition."""
         self._conditions.pop((source, target), None)
 
+    def forget_backlog(self, source: str, target: str) -> None:
+        """Give the next frame the link's whole bandwidth, however many frames were sent before."""
+        self._busy_until_ns.pop((source, target), None)
+
     def cut_one_way(self, source: str, target: str) -> None:
         """Cut the link from ``source`` to ``target``, but not the other direction."""
         self._cuts[source, target] = None

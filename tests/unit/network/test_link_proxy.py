@@ -179,6 +179,43 @@ async def test_a_narrow_link_carries_so_much_a_second(pair):
     assert time.monotonic() - began >= 0.19
 
 
+@pytest.mark.parametrize("ended_between", [False, True])
+async def test_a_narrow_link_leaves_no_backlog_to_a_wider_one(pair, ended_between):
+    pair.proxy.policy.set_condition("n0", "n1", LinkCondition(bandwidth_bytes_per_s=1))
+    pair.proxy.faults_changed()
+    pair.near_out.write(b"x" * 1_000)
+    await nothing_heard(pair.far_in)
+    if ended_between:
+        pair.proxy.policy.mend("n0", "n1")
+        pair.proxy.faults_changed()
+    pair.proxy.policy.set_condition("n0", "n1", LinkCondition(bandwidth_bytes_per_s=1_000_000))
+    pair.proxy.faults_changed()
+    pair.near_out.write(b"y")
+    assert await asyncio.wait_for(heard(pair.far_in, 1_001), 5) == b"x" * 1_000 + b"y"
+
+
+async def test_a_fault_of_another_link_does_not_start_a_delay_again(pair):
+    pair.proxy.policy.set_condition("n0", "n1", LinkCondition(delay_ms=60_000))
+    pair.proxy.faults_changed()
+    pair.near_out.write(b"late")
+    await nothing_heard(pair.far_in)
+    before = [list(half._waiting) for half in pair.proxy._halves]
+    pair.proxy.policy.cut_one_way("n1", "n0")
+    pair.proxy.faults_changed()
+    assert [list(half._waiting) for half in pair.proxy._halves] == before
+
+
+async def test_a_hangup_passes_when_the_cut_of_a_slow_link_heals(pair):
+    pair.proxy.policy.set_condition("n0", "n1", LinkCondition(delay_ms=1))
+    pair.proxy.policy.cut("n0", "n1")
+    pair.proxy.faults_changed()
+    pair.near_out.close()
+    await nothing_heard(pair.far_in)
+    pair.proxy.policy.heal()
+    pair.proxy.faults_changed()
+    assert await asyncio.wait_for(pair.far_in.read(), 5) == b""
+
+
 async def test_a_sender_has_to_wait_while_too_much_is_under_way(pair):
     pair.proxy.policy.cut("n0", "n1")
     pair.proxy.faults_changed()
@@ -227,8 +264,9 @@ def test_delayed_data_for_a_closed_end_is_dropped():
                 await asyncio.sleep(0.001)
             pair.far_out.close()
             assert await pair.near_in.read() == b""
-            pair.proxy.faulty.clear()
-            sender.faults_changed()  # delivers now what its timer would deliver later
+            pair.proxy.policy.mend("n0", "n1")
+            sender.delay_again()
+            sender.deliver()  # delivers now what its timer would deliver later
             assert not sender._waiting
 
     uvloop.run(main())
