@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import field, replace
 from pathlib import Path
 from typing import Any, Final
@@ -52,6 +52,15 @@ class ActiveFault:
     def touches(self, node: str) -> bool:
         """Whether it affects this node, or one end of a connection."""
         return node in self.action.targets
+
+    def only_on(self, links: Sequence[tuple[str, str]]) -> list[ActiveFault]:
+        """This fault of links, reduced to these links (from, to): one fault for each sender."""
+        rest = []
+        for sender in dict.fromkeys(source for source, _ in links):
+            others = tuple(target for source, target in links if source == sender)
+            parameters = {**self.action.parameters, "others": others, "one_way": True}
+            rest.append(ActiveFault(replace(self.action, targets=(sender,), parameters=parameters), self.since_ms))
+        return rest
 
     def __str__(self) -> str:
         if self.words:

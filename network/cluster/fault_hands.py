@@ -10,6 +10,7 @@ import contextlib
 import signal
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
 from typing import Final
 
 from evmesh.network.cluster import byzantine, companion, node_disk, process
@@ -118,20 +119,23 @@ def heal(run: RunDirectory, everything: bool = False) -> tuple[list[str], list[s
 def spoil(
     run: RunDirectory, between: Sequence[Link], faults: Sequence[FaultAction], clear: bool = False, reset: bool = False
 ) -> Board:
-    """Start faults on links. They replace faults of the same kind on these links, or with ``clear`` of any kind.
+    """Start faults on links. They replace faults of the same kind that are on no other links.
 
-    ``between``: the links (from, to). ``reset``: break their connections once. Cuts stay. Returns the new board. Raises
-    Failure.
+    ``between``: the links (from, to). ``clear``: first end all faults on them. ``reset``: break their connections once.
+    Cuts stay. Returns the new board. Raises Failure.
     """
     names = run.node_names()
     kinds = [fault.kind for fault in faults]
 
-    def replaced(fault: ActiveFault) -> bool:
+    def left_of(fault: ActiveFault) -> list[ActiveFault]:
         touched = spoiled_by(fault, names)
-        return bool(touched) and all(link in between for link in touched) and (clear or fault.kind in kinds)
+        elsewhere = [link for link in touched if link not in between]
+        if elsewhere != touched and (clear or (fault.kind in kinds and not elsewhere)):
+            return fault.only_on(elsewhere)
+        return [fault]
 
     def change(board: Board) -> Board:
-        board = board.without(replaced)
+        board = replace(board, faults=tuple(left for fault in board.faults for left in left_of(fault)))
         for fault in faults:
             board = board.with_fault(fault)
         return board.with_reset(between) if reset else board
