@@ -76,7 +76,6 @@ class Endpoint:
                 if answers is not None:
                     results += answers
                     continue
-                self._batches = False
             for call in portion:
                 answers = await self._patiently([call])
                 assert answers is not None, "only a batch can be refused as one"
@@ -84,7 +83,7 @@ class Endpoint:
         return results
 
     async def _patiently(self, calls: Sequence[Call]) -> list[Any] | None:
-        """The results; None if the server does not support batches."""
+        """The results; None if the server has refused the batch."""
         pause = FIRST_PAUSE_SECONDS
         now = asyncio.get_running_loop().time()
         retries = self._source.retries if now - self._failed_at > GONE_SECONDS else 0
@@ -132,6 +131,7 @@ class Endpoint:
                 if response.status in _TRY_AGAIN:
                     raise _Again(f"HTTP {response.status}", _seconds(response.headers.get("Retry-After")))
                 if response.status >= 300 and is_batch:
+                    self._batches = False
                     return None
                 answer = _json_of(await self._body(response, calls[0][0]))
                 if response.status >= 300 and not (isinstance(answer, dict) and "error" in answer):
@@ -148,9 +148,10 @@ class Endpoint:
             raise RemoteFailed(self.place, calls[0][0], "cannot be sent; check the URL and the headers") from None
         if answer is None:
             raise _Again("the answer is not JSON")
-        if not is_batch or _is_rate_limit(answer):
+        if not is_batch:
             return [self._result(calls[0][0], answer)]
         if not isinstance(answer, list) or len(answer) != len(requests):
+            self._batches = _exceeds_limit(answer)  # a later batch may be within the limit
             return None
         by_id = {entry.get("id"): entry for entry in answer if isinstance(entry, dict)}
         return [self._result(method, by_id.get(index)) for index, (method, _) in enumerate(calls)]
@@ -168,7 +169,7 @@ class Endpoint:
         if isinstance(error, dict):
             code = error.get("code")
             words = without_secrets(str(error.get("message", "")), self._url, self._source.headers)[:WORDS_MAX]
-            if _is_rate_limit(answer):
+            if _exceeds_limit(answer):
                 raise _Again(words or "too many requests")
             raise RemoteFailed(self.place, method, words or f"error {code}", method_missing=code in _METHOD_MISSING)
         if not isinstance(answer, dict) or "result" not in answer:
@@ -184,8 +185,8 @@ def _json_of(body: bytes) -> Any:
         return None
 
 
-def _is_rate_limit(answer: Any) -> bool:
-    """Whether the answer says "too many requests". A server may send one such answer for a whole batch."""
+def _exceeds_limit(answer: Any) -> bool:
+    """Whether the answer says that there were too many calls, in a short time or in one batch."""
     error = answer.get("error") if isinstance(answer, dict) else None
     return isinstance(error, dict) and error.get("code") in _LIMIT_EXCEEDED
 

@@ -55,8 +55,8 @@ class Remote:
             return web.Response(status=503)
         if "no key" in self.faults:
             return web.Response(status=401, text="invalid project id\n")
-        if "limited" in self.faults and self.requests < 3:
-            return web.json_response({"jsonrpc": "2.0", "id": None, "error": {"code": -32005, "message": "slow down"}})
+        if ("limited" in self.faults and self.requests < 3) or ("small" in self.faults and isinstance(body, list)):
+            return web.json_response({"jsonrpc": "2.0", "id": None, "error": {"code": -32005, "message": "too many"}})
         if isinstance(body, list) and "single" in self.faults:
             return web.json_response({"jsonrpc": "2.0", "id": None, "error": {"code": -32600, "message": "no batches"}})
         if isinstance(body, list):
@@ -167,7 +167,7 @@ async def read_all(network):
     assert [facts.slot(TOKEN, number) for number in (1, 2, 3)] == [7, 300, 0]
 
 
-@pytest.mark.parametrize("fault", ["", "busy", "limited", "single"])
+@pytest.mark.parametrize("fault", ["", "busy", "limited", "single", "small"])
 @pytest.mark.parametrize("proven", [True, False])
 async def test_values_are_the_remotes(tmp_path, fault, proven):
     remote = Remote()
@@ -186,12 +186,15 @@ async def test_equal_questions_are_asked_once(tmp_path):
     assert remote.calls.count("eth_getProof") == 1
 
 
-async def test_a_rate_limit_does_not_end_batches(tmp_path):
+@pytest.mark.parametrize(("fault", "requests"), [("limited", 1), ("single", 2)])
+async def test_a_rate_limit_does_not_end_batches_but_a_refusal_does(tmp_path, fault, requests):
     remote = Remote()
-    remote.faults = {"limited"}
+    remote.faults = {fault}
     async with Network(tmp_path, [remote]) as network:
-        await read_all(network)
-    assert remote.requests == 3
+        await network.fetching.get([TOKEN])
+        before = remote.requests
+        await network.fetching.get([ANN])  # its proof and its code
+    assert remote.requests - before == requests
 
 
 async def test_a_failure_is_reported_although_another_fact_comes_later(tmp_path):
