@@ -119,11 +119,15 @@ def test_without_regular_blocks_a_transaction_waits_quietly_until_the_other_chai
         relay.fault = "busy"
         waits = net.send(1, token.address, data=transfer_to(token, 0), gas=100_000, node=2)
         net[0].rpc("evm_setAutomine", True)
-        asked = relay.calls["eth_getProof"]
+        asked, before = relay.calls["eth_getProof"], decisions_of(net)
         net.wait_until(lambda: relay.calls["eth_getProof"] > asked + 16, 30)
-        assert int(net[0].rpc("evmesh_status")["decided"]["number"], 16) < 10, "no decision for each attempt"
+        assert decisions_of(net) - before < 5, "no decision for each attempt"
         relay.fault = ""
         net.wait_included(waits, 3)
+
+
+def decisions_of(net):
+    return int(net[0].rpc("evmesh_status")["decided"]["number"], 16)
 
 
 def test_a_cache_that_cannot_be_used_is_named(start_network, origin, tmp_path, monkeypatch):
