@@ -63,7 +63,7 @@ class Half(asyncio.Protocol):
         """The sender has finished. Tell the other end after all waiting data."""
         self._ended = True
         if self.other is None and self._proxy.policy.is_cut(*self.link):
-            self.break_off()  # a node dials all through a cut, and its failed attempts would use up the open files
+            self.break_off()  # a node keeps dialling during a cut, and each failed dial would keep a socket open
         else:
             self._flush_end()
         return True

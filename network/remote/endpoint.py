@@ -178,7 +178,7 @@ class Endpoint:
 
 
 def _json_of(body: bytes) -> Any:
-    """The body's value; None if it is not JSON, as the error pages of many servers."""
+    """The body's value; None if it is not JSON. Many servers send their errors as plain text."""
     try:
         return json.loads(body)
     except (ValueError, RecursionError):
