@@ -3,6 +3,7 @@
 An answer has room for a few large blocks only, and nothing marks its end. So the node must find out two things:
 
 - How many blocks fit. After a short answer it asks for only as many as came, so that the next answers are complete.
+  When the blocks get smaller, it asks for more again.
 - Where the peer's chain leaves its own. It tries its head, then its finalized block, and then bisects between them.
 """
 
@@ -19,6 +20,8 @@ STALLED_SLOTS: Final = 4
 """An attempt without progress for so many slots is aborted."""
 PAUSED_SLOTS: Final = 2
 """If no further block of an answer has come for so many slots, the answer had no room for the others."""
+SMALL_ANSWER_BYTES: Final = 256 * 1024
+"""After a smaller answer the node asks for twice as many blocks. Far below the limit: a short answer costs a pause."""
 
 
 class RangeSync:
@@ -33,6 +36,8 @@ class RangeSync:
         """The numbers in the latest request."""
         self._count = RANGE_MAX
         """How many blocks an answer has room for, as far as known."""
+        self._answer_bytes = 0
+        """The size of the blocks that the latest request has brought."""
         self._imported = 0
         """The number of the latest block that this attempt has brought; 0 if there is none."""
         self._unconnected = False
@@ -117,6 +122,7 @@ class RangeSync:
 
     def _ask(self, first: int) -> list[Effect]:
         self._asked = range(first, min(first + self._count, self._last + 1))
+        self._answer_bytes = 0
         if self._peer is None or not self._asked:
             self._peer = None
             return []
@@ -127,8 +133,8 @@ class RangeSync:
         if peer == self._peer and number == self._asked.start:
             self._unconnected = True
 
-    def on_imported(self, number: int, at_slot: int) -> list[Effect]:
-        """Go on when the last block of a request has been imported."""
+    def on_imported(self, number: int, at_slot: int, size: int) -> list[Effect]:
+        """Go on when the last block of a request has been imported. ``size``: the bytes of the block's message."""
         slot = self._tree.store.slot
         if self._peer is None:
             return []
@@ -140,7 +146,12 @@ class RangeSync:
             # a recent block, not part of the sync
             return []
         self._active_slot, self._imported = slot, number
-        return self._ask(number + 1) if number + 1 >= self._asked.stop else []
+        self._answer_bytes += size
+        if number + 1 < self._asked.stop:
+            return []
+        if self._answer_bytes < SMALL_ANSWER_BYTES:
+            self._count = min(2 * self._count, RANGE_MAX)
+        return self._ask(number + 1)
 
     def on_peer_down(self, peer: bytes) -> None:
         """End an attempt with this peer."""
