@@ -17,7 +17,7 @@ from functools import partial
 from typing import Final, cast
 
 from evmesh.network.cluster.links import Wiring
-from evmesh.network.faults.link_policy import NS_PER_MS, LinkCondition, LinkPolicy
+from evmesh.network.faults.link_policy import NS_PER_MS, Backlog, LinkCondition, LinkPolicy
 from evmesh.node.runtime.transport import open_port
 
 WAITING_BYTES_MAX: Final = 1024 * 1024
@@ -39,6 +39,7 @@ class Half(asyncio.Protocol):
         self.other: Half | None = None
         self._waiting: deque[tuple[int, bytes]] = deque()
         self._waiting_bytes = 0
+        self._backlog = Backlog()
         self._last_ns = 0
         self._timer: asyncio.TimerHandle | None = None
         self._ended = False
@@ -107,7 +108,7 @@ class Half(asyncio.Protocol):
         if proxy.policy.is_cut(*self.link):
             due_ns = self._last_ns  # when the cut heals
         else:
-            deliveries = proxy.policy.deliveries(*self.link, len(data), now_ns, proxy.chance)
+            deliveries = proxy.policy.deliveries(*self.link, len(data), now_ns, proxy.chance, self._backlog)
             if deliveries.reset:
                 self.break_off()
                 return
@@ -158,6 +159,7 @@ class Half(asyncio.Protocol):
         """Treat the waiting data as if it came now, because the link has another condition."""
         waiting, self._waiting = self._waiting, deque()
         self._waiting_bytes = self._last_ns = 0
+        self._backlog = Backlog()
         for _, data in waiting:
             self._delay(data)
 
@@ -259,8 +261,6 @@ class LinkProxy:
             if policy.is_cut(*link) or policy.condition(*link) != policy.default
         }
         changed = {link for link in self.wiring.ports if before.get(link) != self.faulty.get(link)}
-        for link in changed:
-            policy.forget_backlog(*link)
         self._changed.set()
         for half in list(self._halves):
             if half.link in changed:

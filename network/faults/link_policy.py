@@ -13,6 +13,7 @@ test the layers above.
 from __future__ import annotations
 
 import random
+from collections import defaultdict
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from enum import Enum
@@ -78,13 +79,29 @@ BROKEN: Final = Deliveries(reset=True)
 
 
 @dataclass(slots=True)
+class Backlog:
+    """The frames that wait for a link's bandwidth.
+
+    Each connection has its own. Otherwise the data of a closed one would hold up its successor until that times out.
+    """
+
+    until_ns: int = 0
+
+    def add(self, size: int, now_ns: int, bytes_per_s: int) -> int:
+        """Add a frame. Returns the nanoseconds until its last byte has left."""
+        self.until_ns = max(self.until_ns, now_ns) + size * 1_000_000_000 // bytes_per_s
+        return self.until_ns - now_ns
+
+
+@dataclass(slots=True)
 class LinkPolicy:
     """The conditions and cuts of all links of a network."""
 
     default: LinkCondition = field(default_factory=LinkCondition)
     _conditions: dict[tuple[str, str], LinkCondition] = field(default_factory=dict)
     _cuts: dict[tuple[str, str], None] = field(default_factory=dict)
-    _busy_until_ns: dict[tuple[str, str], int] = field(default_factory=dict)
+    _backlogs: defaultdict[tuple[str, str], Backlog] = field(default_factory=lambda: defaultdict(Backlog))
+    """For the frames that belong to no connection."""
 
     def condition(self, source: str, target: str) -> LinkCondition:
         """The condition of a link, without cuts."""
@@ -113,10 +130,6 @@ class LinkPolicy:
         """Set a link back to the default condition."""
         self._conditions.pop((source, target), None)
 
-    def forget_backlog(self, source: str, target: str) -> None:
-        """Give the next frame the link's whole bandwidth, however many frames were sent before."""
-        self._busy_until_ns.pop((source, target), None)
-
     def cut_one_way(self, source: str, target: str) -> None:
         """Cut the link from ``source`` to ``target``, but not the other direction."""
         self._cuts[source, target] = None
@@ -143,8 +156,10 @@ class LinkPolicy:
 
     # ---- delivery
 
-    def deliveries(self, source: str, target: str, size: int, now_ns: int, chance: random.Random) -> Deliveries:
-        """What happens to a frame of ``size`` bytes that is sent now.
+    def deliveries(
+        self, source: str, target: str, size: int, now_ns: int, chance: random.Random, backlog: Backlog | None = None
+    ) -> Deliveries:
+        """What happens to a frame of ``size`` bytes that is sent now. ``backlog``: that of its connection.
 
         ``LOST`` if the link is cut; the caller can send it again.
         """
@@ -155,10 +170,7 @@ class LinkPolicy:
         if condition.jitter_ms:
             delay_ns += round(condition.jitter_ms * NS_PER_MS * chance.random())
         if condition.bandwidth_bytes_per_s:
-            free_ns = max(self._busy_until_ns.get((source, target), 0), now_ns)
-            free_ns += size * 1_000_000_000 // condition.bandwidth_bytes_per_s
-            self._busy_until_ns[source, target] = free_ns
-            delay_ns += free_ns - now_ns
+            delay_ns += (backlog or self._backlogs[source, target]).add(size, now_ns, condition.bandwidth_bytes_per_s)
         if condition.loss and chance.random() < condition.loss:
             if condition.on_loss is Loss.RAW:
                 return LOST

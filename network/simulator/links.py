@@ -19,7 +19,7 @@ from collections.abc import Callable
 from contextvars import Context, copy_context
 from typing import Any, Final
 
-from evmesh.network.faults.link_policy import NS_PER_MS, LinkPolicy
+from evmesh.network.faults.link_policy import NS_PER_MS, Backlog, LinkPolicy
 from evmesh.network.simulator.entropy import seeded_random
 from evmesh.network.simulator.event_loop import VirtualTimeLoop
 from evmesh.network.simulator.trace import Trace
@@ -55,6 +55,7 @@ class _Stream:
         self.inbox: deque[bytes] = deque()
         self.flight: deque[tuple[bytes | None, int | None]] = deque()
         self.pending_bytes = 0
+        self.backlog = Backlog()
         self.retry_ms = RETRY_MS
         self.timer_set = False
         self.ended = False
@@ -79,7 +80,7 @@ class _Stream:
         fabric = self.fabric
         size = len(frame or b"") + 4
         fate = fabric.policy.deliveries(
-            self.source, self.target, size, fabric.loop.now_ns, fabric.chance(self.source, self.target)
+            self.source, self.target, size, fabric.loop.now_ns, fabric.chance(self.source, self.target), self.backlog
         )
         if fate.reset:
             if self.receiver is not None:

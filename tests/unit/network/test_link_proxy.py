@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager, closing, suppress
 
 import pytest
 
@@ -192,6 +192,19 @@ async def test_a_narrow_link_leaves_no_backlog_to_a_wider_one(pair, ended_betwee
     pair.proxy.faults_changed()
     pair.near_out.write(b"y")
     assert await asyncio.wait_for(heard(pair.far_in, 1_001), 5) == b"x" * 1_000 + b"y"
+
+
+async def test_a_connection_that_was_reset_leaves_no_backlog_to_the_next_one(pair):
+    pair.proxy.policy.set_condition("n0", "n1", LinkCondition(bandwidth_bytes_per_s=100))
+    pair.proxy.faults_changed()
+    pair.near_out.write(b"x" * 10_000)
+    await nothing_heard(pair.far_in)
+    pair.proxy.reset("n0", "n1")
+    _, near_out = await asyncio.open_connection("127.0.0.1", pair.proxy.wiring.ports["n0", "n1"])
+    far_in, far_out = await pair.nodes["n1"].connections.get()
+    with closing(near_out), closing(far_out):
+        near_out.write(b"y")
+        assert await asyncio.wait_for(heard(far_in, 1), 5) == b"y"
 
 
 async def test_a_fault_of_another_link_does_not_start_a_delay_again(pair):

@@ -266,3 +266,16 @@ def test_a_failing_handler_is_reported_and_hangs_up(world: World) -> None:
     world.wait(100)
     assert reports == ["a bug"]
     assert isinstance(reading.exception(), ConnectionLost)
+
+
+def test_a_closed_connection_leaves_no_backlog_to_the_next_one(world: World) -> None:
+    first = world.connect()
+    world.policy.change("a", "b", bandwidth_bytes_per_s=1000)
+    world.run("a", first.send(bytes(60_000)))
+    world.wait(100)
+    world.run("b", world.accepted[0].close())
+    dialling = world.run("a", world.a.dial("10.0.0.2:7000", 5000))
+    world.loop.run_until(dialling.done)
+    world.run("a", dialling.result().send(b"hello"))
+    world.wait(100)
+    assert [frame for _, frame in world.heard] == [b"hello"]
