@@ -280,6 +280,8 @@ class SendStored:
 
     peer: bytes
     hashes: tuple[Hash32, ...]
+    extras: frozenset[Hash32] = frozenset()
+    """Those of them that the peer has not asked for and may have. It gets each of these only once."""
 
 
 @frozen

@@ -10,12 +10,15 @@ from evmesh.node.consensus.engine import Codec, ConsensusMessage, SendDecided, S
 from evmesh.node.p2p.identity import NodeId
 from evmesh.node.p2p.switch import Switch
 from evmesh.node.p2p.wire import PAYLOAD_BYTES_MAX
+from evmesh.node.primitives.bounded_cache import BoundedCache
+from evmesh.node.primitives.scalars import Hash32
 from evmesh.node.types.blocks import Block
 
 LARGE_TOPIC: Final = "consensus/proposal"
 SMALL_TOPIC: Final = "consensus/vote"
 STORED_BYTES_MAX: Final = 2 * 1024 * 1024
 """An answer to a status or request has stored blocks up to this size, or a single larger one."""
+REMEMBERED_PER_PEER_MAX: Final = 512
 
 
 class Sender:
@@ -29,11 +32,14 @@ class Sender:
         self._switch = switch
         self._last_decided: dict[NodeId, tuple[range, int]] = {}
         """For each peer: the numbers of the canonical blocks last sent, and the link's position after them."""
+        self._stored_sent: dict[NodeId, BoundedCache[Hash32, int]] = {}
+        """For each peer: the blocks that ``send_stored`` has sent, and the link's position after each."""
         if switch is not None:
             switch.on_peer_down(self._forget)
 
     def _forget(self, peer: NodeId) -> None:
         self._last_decided.pop(peer, None)
+        self._stored_sent.pop(peer, None)
 
     def publish(self, message: ConsensusMessage) -> None:
         """Gossip a message: peers forward it to all nodes."""
@@ -68,10 +74,25 @@ class Sender:
             self._last_decided[peer] = range(effect.first, number + 1), self._switch.position(peer)
 
     def send_stored(self, effect: SendStored) -> None:
-        """Send blocks of any branch. If not all fit, send the newest; the peer then asks for the missing parent."""
-        newest_first = list(self._with_seals(map(self._chain.block_to_send, reversed(effect.hashes))))
-        for message, payload in reversed(newest_first):
-            self._send(NodeId(effect.peer), message, payload)
+        """Send blocks of any branch. If not all fit, send the newest; the peer then asks for the missing parent.
+
+        A peer asks again in each slot. Copies would fill a slow link, so it gets no block that is still on the way.
+        """
+        switch, peer = self._switch, NodeId(effect.peer)
+        if switch is None:
+            return
+        sent = self._stored_sent.get(peer) or BoundedCache(REMEMBERED_PER_PEER_MAX)
+        newest_first = [
+            block_hash
+            for block_hash in reversed(effect.hashes)
+            if (position := sent.peek(block_hash)) is None
+            or not (block_hash in effect.extras or switch.is_on_the_way(peer, position))
+        ]
+        answer = zip(newest_first, self._with_seals(map(self._chain.block_to_send, newest_first)), strict=False)
+        for block_hash, (message, payload) in reversed(list(answer)):
+            if self._send(peer, message, payload):
+                sent.put(block_hash, switch.position(peer))
+                self._stored_sent[peer] = sent
 
     def _with_seals(self, blocks: Iterable[Block | None]) -> Iterator[tuple[ConsensusMessage, bytes]]:
         """Yield the message for each block and its encoding, until a block is missing or the answer is full."""

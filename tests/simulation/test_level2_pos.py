@@ -18,7 +18,7 @@ from evmesh.network.wallet import build
 from evmesh.node import node as node_module
 from evmesh.node.consensus import sending
 from evmesh.node.consensus.engine import SendDecided, SendStored
-from evmesh.node.consensus.pos import core
+from evmesh.node.consensus.pos import core, range_sync
 from evmesh.node.consensus.pos.exchange import WaitingBlocks
 from evmesh.node.consensus.pos.messages import decode
 from evmesh.node.pool_follows import follow_head
@@ -253,6 +253,7 @@ def test_nodes_meet_again_if_few_blocks_fit_into_an_answer(
     together: int, room: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(sending, "STORED_BYTES_MAX", room)
+    monkeypatch.setattr(range_sync, "SMALL_ANSWER_BYTES", room // 8)
     with _simulation(2) as simulation:
         simulation.start()
         assert simulation.run_until_height(8)

@@ -11,7 +11,9 @@ from evmesh.network.load.workloads import FEES
 from evmesh.network.simulator.blueprint import make_blueprint
 from evmesh.network.simulator.simulation import Simulation
 from evmesh.network.wallet import build
-from evmesh.node.consensus.engine import SendDecided
+from evmesh.node.consensus.engine import SendDecided, SendStored
+from evmesh.node.consensus.pos.messages import SignedBlock
+from evmesh.node.consensus.sending import Sender
 from evmesh.node.types.blobs import encode_wrapped
 from evmesh.node.types.transactions import BLOB
 
@@ -81,6 +83,60 @@ def test_a_peer_that_asks_again_gets_only_the_blocks_that_are_not_on_the_way(mon
         simulation.crash("n1")
         simulation.run_for(100)
         assert peer not in sender._last_decided
+
+
+def test_a_block_that_is_asked_for_again_comes_without_ancestors_and_only_after_the_first_answer(monkeypatch):
+    blueprint = make_blueprint(1, engine="pos", log_level="error")
+    with Simulation(1, blueprint=blueprint, links=LinkCondition(delay_ms=5)) as simulation:
+        simulation.start()
+        send(simulation, blueprint, 100, 2, nodes=1)
+        assert simulation.run_until_height(6)
+        node, peer, sent = simulation.nodes["n0"], simulation.nodes["n1"].switch.node_id, []
+        sender, hashes = node.driver.sender, tuple(map(node.chain.canonical_hash, range(1, 6)))
+        monkeypatch.setattr(sender, "shorten", lambda message, payload, peer: sent.append(message.block.number) or ())
+
+        def answer(count):
+            sent.clear()
+            sender.send_stored(SendStored(peer, hashes[:count], frozenset(hashes[: count - 1])))
+            return sent
+
+        with monkeypatch.context() as patch:
+            patch.setattr(node.switch, "is_congested", lambda peer: True)
+            assert answer(4) == []
+        assert answer(4) == [1, 2, 3, 4]
+        assert answer(4) == []
+        assert answer(5) == [5]
+        simulation.run_for(100)
+        assert answer(4) == [4], "the block has arrived, so the peer may have dropped it"
+        simulation.crash("n1")
+        simulation.restart("n1")
+        assert simulation.run_until(lambda: peer not in node.switch.peer_ids())
+        assert simulation.run_until(lambda: peer in node.switch.peer_ids())
+        assert answer(4) == [1, 2, 3, 4], "the peer may have lost them in its restart"
+
+
+def test_halves_of_a_pos_network_exchange_their_branches_with_few_copies(monkeypatch):
+    sent, send_block = [], Sender._send
+
+    def note(sender, peer, message, payload):
+        is_sent = send_block(sender, peer, message, payload)
+        if is_sent and isinstance(message, SignedBlock):
+            sent.append((sender, peer, message.block.hash))
+        return is_sent
+
+    monkeypatch.setattr(Sender, "_send", note)
+    blueprint = make_blueprint(1, engine="pos", log_level="error")
+    with Simulation(1, blueprint=blueprint, links=LinkCondition(delay_ms=5, bandwidth_bytes_per_s=RATE)) as simulation:
+        simulation.start()
+        simulation.partition(["n0", "n1"], ["n2", "n3"])
+        account, chain_id = blueprint.accounts[0], blueprint.genesis.chain_id
+        for nonce in range(100):  # each branch needs 5 s on a link
+            for value, name in enumerate(("n0", "n2")):
+                simulation.submit(name, build(account, chain_id, nonce, FEES, 100_000, bytes(20), value, bytes(5000)))
+            simulation.run_for(1000)
+        simulation.heal()
+        assert simulation.run_until(lambda: all(node.chain.finalized.number for node in simulation.nodes.values()))
+        assert 100 < len(sent) < 1.5 * len(set(sent))
 
 
 def test_no_hashes_are_announced_late_over_a_congested_link():

@@ -247,7 +247,7 @@ class Exchange:
                 if node.signed is not None and (node.header.hash == root or not peer_has(node.header.hash))
             ]
             hashes += reversed(found[: self._grant(peer, len(found))])
-        return [SendStored(peer, tuple(hashes))] if hashes else []
+        return [SendStored(peer, tuple(hashes), frozenset(hashes).difference(request.roots))] if hashes else []
 
     def on_by_range(self, peer: bytes, request: GetBlocksByRange) -> list[Effect]:
         """Send canonical blocks by number."""
