@@ -75,6 +75,20 @@ def test_evidence_is_kept_until_no_block_may_include_it():
     assert list(pool.known.values()) == [new]
 
 
+def test_evidence_of_a_later_height_is_not_verified():
+    bench = Bench()
+    assert bench.engine.triage(bench.equivocation(1, height=1)).wanted
+    assert bench.engine.triage(bench.equivocation(1, height=2)).why == "evidence of a height too far away"
+
+
+def test_a_polka_of_a_far_round_is_ignored():
+    bench = Bench()
+    bench.hear(bench.polka(ROUNDS_AHEAD_MAX + 1, bench.block(b"far")))
+    assert bench.machine.round == 0
+    bench.hear(bench.polka(ROUNDS_AHEAD_MAX, bench.block(b"near")))
+    assert bench.machine.round == ROUNDS_AHEAD_MAX
+
+
 def test_a_long_header_is_not_hashed():
     assert header_hash_of(rlp.encode([[bytes(HEADER_BYTES_MAX - 6)], [], []]))
     with pytest.raises(rlp.RLPError, match="too long"):

@@ -421,6 +421,7 @@ def test_budget(world: World) -> None:
         ("", {"limit": "x"}, "limit: expected a number"),
         ("prestateTracer", {"diffMode": True, "includeEmpty": True}, "cannot use diffMode with includeEmpty"),
         ("muxTracer", {"muxTracer": {}}, "cannot hold another"),
+        ("muxTracer", {f"tracer{number}": {} for number in range(9)}, "9 tracers at once, at most 8"),
     ],
 )
 def test_refused_configurations(name: str, config: dict[str, Any], words: str) -> None:

@@ -17,7 +17,7 @@ from evmesh.node.p2p.inbox import Letter, TopicInbox
 from evmesh.node.p2p.outbox import Outbox, OutboxOverflow
 from evmesh.node.p2p.rate_limit import Rate, TokenBucket
 from evmesh.node.p2p.scoring import ScoreRules, Scores
-from evmesh.node.p2p.wire import BATCH_BYTES, BATCH_MESSAGES_MAX
+from evmesh.node.p2p.wire import BATCH_BYTES, BATCH_MESSAGES_MAX, TEXT_BYTES_MAX, MalformedMessage, check_address
 
 
 def peer(number: int) -> NodeId:
@@ -370,3 +370,10 @@ def test_the_book_is_bounded() -> None:
 )
 def test_where_an_inbound_peer_can_be_dialled(claimed: str, remote: str, expected: tuple[str, bool]) -> None:
     assert reachable_address(claimed, remote) == expected
+
+
+def test_a_long_address_is_refused() -> None:
+    longest = ":1".rjust(TEXT_BYTES_MAX, "a")
+    assert check_address(longest) == longest
+    with pytest.raises(MalformedMessage, match="short ASCII"):
+        check_address("a" + longest)

@@ -176,3 +176,14 @@ def test_steps_out_of_order_are_our_mistake() -> None:
         initiator.write_third()
     with pytest.raises(AssertionError):
         responder.write_second()
+
+
+def test_a_long_message_is_refused_before_it_is_opened() -> None:
+    initiator, responder = fresh()
+    long = bytes(HANDSHAKE_BYTES_MAX + 1)
+    with pytest.raises(HandshakeFailed, match=f"of {len(long)} bytes"):
+        fresh()[1].read_first(long)
+    responder.read_first(initiator.write_first())
+    responder.write_second()
+    with pytest.raises(HandshakeFailed, match=f"of {len(long)} bytes"):
+        responder.read_third(long)

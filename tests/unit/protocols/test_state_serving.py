@@ -190,3 +190,8 @@ def test_a_root_over_what_is_no_state_blames_nobody(node):
     download = _download(keccak256(node))
     with pytest.raises(BadState):
         download.deliver(download.next_portion(9), [node])
+
+
+def test_a_long_request_for_pieces_is_not_decoded():
+    with pytest.raises(rlp.RLPError, match="request of"):
+        state_serving.decode_pieces(bytes(state_serving.REQUEST_BYTES_MAX + 1))

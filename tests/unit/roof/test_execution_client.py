@@ -107,6 +107,7 @@ def test_tokens():
     assert token_problem(None, SECRET, NOW) == "missing token"
     assert token_problem(f"Basic {token}", SECRET, NOW) == "missing token"
     assert token_problem("Bearer ä.b.c", SECRET, NOW) == "malformed token"
+    assert token_problem(f"Bearer {token}{' ' * 4096}", SECRET, NOW) == "malformed token"
     assert token_problem("Bearer a.b", SECRET, NOW) == "malformed token"
     claims = _encoded({"iat": NOW})
     assert "HS256" in token_problem(f"Bearer {_encoded({'alg': 'none'})}.{claims}.", SECRET, NOW)

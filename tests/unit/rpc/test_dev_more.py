@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import gzip
 from typing import Any
 
 import pytest
 
+from evmesh.node.rpc import dev_dump
+from evmesh.node.rpc.dev_ledger import MINED_MAX
 from tests.unit.rpc.test_dev_ledger import EMITS, OTHER, SOMEBODY, dev, pay
 
 __all__ = ["dev"]
@@ -157,3 +160,20 @@ async def test_an_estimate_without_a_sender_can_pay_for_anything(dev: Any, costs
     assert (await dev.error("eth_estimateGas", request, "latest", {NOBODY: {"balance": "0x0"}}))["code"] == -32000
     assert (await dev.error("eth_estimateGas", request, "latest", {OTHER: {"code": "0x5f5ffd"}}))["code"] == 3
     assert await dev.ask("eth_getBalance", NOBODY) == "0x0"
+
+
+async def test_too_many_blocks_at_once_are_refused(dev: Any) -> None:
+    assert f"at most {MINED_MAX} blocks" in (await dev.error("anvil_mine", MINED_MAX + 1))["message"]
+
+
+async def test_a_balance_cannot_overflow(dev: Any) -> None:
+    await dev.ask("anvil_setBalance", SOMEBODY, hex(2**256 - 2))
+    await dev.ask("anvil_addBalance", SOMEBODY, 1)
+    assert "above 2^256 - 1" in (await dev.error("anvil_addBalance", SOMEBODY, 1))["message"]
+
+
+async def test_the_limit_of_a_dump_is_for_its_unpacked_size(dev: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(dev_dump, "DUMP_BYTES_MAX", 1000)
+    fits, too_long = ("0x" + gzip.compress(b'{"accounts": {}}'.ljust(size)).hex() for size in (1000, 1001))
+    assert await dev.ask("anvil_loadState", fits)
+    assert "larger than 1000 bytes" in (await dev.error("anvil_loadState", too_long))["message"]

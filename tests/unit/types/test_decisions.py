@@ -28,3 +28,10 @@ def test_the_fullest_decision_is_read_back() -> None:
 def test_too_many_orders_or_blocks_are_refused(orders: int, blocks: int) -> None:
     with pytest.raises(MalformedDecision, match="too many"):
         read_content([content(orders, blocks).transaction(1, 1)])
+
+
+@pytest.mark.parametrize("blocks", [0, BLOCKS_MAX + 1])
+def test_an_order_for_no_or_too_many_blocks_is_refused(blocks: int) -> None:
+    order = Ordered(bytes(ORDER_ID_BYTES), Mine(blocks))
+    with pytest.raises(MalformedDecision, match=f"not 1 to {BLOCKS_MAX}"):
+        read_content([Content(1, (order,), ()).transaction(1, 1)])
