@@ -22,6 +22,8 @@ from evmesh.node.runtime.transport import open_port
 
 WAITING_BYTES_MAX: Final = 1024 * 1024
 """The maximum amount of delayed data in one direction. Then the sender must wait."""
+PIECE_BYTES: Final = 16 * 1024
+"""A link with a rate forwards data in such pieces. A whole read can take so long that the sender counts as silent."""
 CONNECT_SECONDS: Final = 3.0
 
 Link = tuple[str, str]
@@ -102,6 +104,11 @@ class Half(asyncio.Protocol):
             self.adjust_reading()
 
     def _delay(self, data: bytes) -> None:
+        size = PIECE_BYTES if self._proxy.policy.condition(*self.link).bandwidth_bytes_per_s else len(data)
+        for start in range(0, len(data), size):
+            self._delay_piece(data[start : start + size])
+
+    def _delay_piece(self, data: bytes) -> None:
         """Ask the policy when this data arrives, and keep the order."""
         proxy = self._proxy
         now_ns = proxy.now_ns()

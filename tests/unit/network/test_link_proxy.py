@@ -1,6 +1,7 @@
 """The links' proxy between real sockets: bytes arrive whole and in order, and a fault does what its name says."""
 
 import asyncio
+import random
 import time
 from contextlib import asynccontextmanager, closing, suppress
 
@@ -192,6 +193,18 @@ async def test_a_narrow_link_leaves_no_backlog_to_a_wider_one(pair, ended_betwee
     pair.proxy.faults_changed()
     pair.near_out.write(b"y")
     assert await asyncio.wait_for(heard(pair.far_in, 1_001), 5) == b"x" * 1_000 + b"y"
+
+
+async def test_a_narrow_link_forwards_the_start_of_a_long_read_before_its_end(pair):
+    pair.proxy.policy.set_condition("n0", "n1", LinkCondition(bandwidth_bytes_per_s=20_000))
+    pair.proxy.faults_changed()
+    (half,) = (half for half in pair.proxy._halves if half.link == ("n0", "n1"))
+    data = random.Random(1).randbytes(1_000_000)  # 50 s
+    half.data_received(data)
+    assert await asyncio.wait_for(heard(pair.far_in, 1), 10) == data[:1]
+    pair.proxy.policy.mend("n0", "n1")
+    pair.proxy.faults_changed()
+    assert await heard(pair.far_in, len(data) - 1) == data[1:]
 
 
 async def test_a_connection_that_was_reset_leaves_no_backlog_to_the_next_one(pair):
