@@ -23,7 +23,7 @@ from evmesh.node.runtime.transport import open_port
 WAITING_BYTES_MAX: Final = 1024 * 1024
 """The maximum amount of delayed data in one direction. Then the sender must wait."""
 PIECE_BYTES: Final = 16 * 1024
-"""A link with a rate forwards data in such pieces. A whole read can take so long that the sender counts as silent."""
+"""On a link with a rate, the proxy splits reads to this size. A whole read could take longer than a peer waits."""
 CONNECT_SECONDS: Final = 3.0
 
 Link = tuple[str, str]

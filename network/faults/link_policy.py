@@ -101,7 +101,7 @@ class LinkPolicy:
     _conditions: dict[tuple[str, str], LinkCondition] = field(default_factory=dict)
     _cuts: dict[tuple[str, str], None] = field(default_factory=dict)
     _backlogs: defaultdict[tuple[str, str], Backlog] = field(default_factory=lambda: defaultdict(Backlog))
-    """For the frames that belong to no connection."""
+    """The backlog of each link for frames without a connection: TCP handshakes, and the simulator's level 1."""
 
     def condition(self, source: str, target: str) -> LinkCondition:
         """The condition of a link, without cuts."""
@@ -159,7 +159,7 @@ class LinkPolicy:
     def deliveries(
         self, source: str, target: str, size: int, now_ns: int, chance: random.Random, backlog: Backlog | None = None
     ) -> Deliveries:
-        """What happens to a frame of ``size`` bytes that is sent now. ``backlog``: that of its connection.
+        """What happens to a frame of ``size`` bytes that is sent now, after those in its connection's ``backlog``.
 
         ``LOST`` if the link is cut; the caller can send it again.
         """

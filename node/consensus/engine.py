@@ -281,7 +281,7 @@ class SendStored:
     peer: bytes
     hashes: tuple[Hash32, ...]
     extras: frozenset[Hash32] = frozenset()
-    """Those of them that the peer has not asked for and may have. It gets each of these only once."""
+    """The blocks in ``hashes`` that the peer has not asked for. It gets each of these at most once in a session."""
 
 
 @frozen

@@ -19,6 +19,7 @@ SMALL_TOPIC: Final = "consensus/vote"
 STORED_BYTES_MAX: Final = 2 * 1024 * 1024
 """An answer to a status or request has stored blocks up to this size, or a single larger one."""
 REMEMBERED_PER_PEER_MAX: Final = 512
+"""A node remembers up to so many of the blocks that ``send_stored`` has sent to one peer."""
 
 
 class Sender:

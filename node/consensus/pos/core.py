@@ -463,7 +463,7 @@ class PosEngine:
         self._move_marks()
         if signed.at_slot == slot and slot > self._attested_slot:
             self._attest(slot)
-        self._emit(*self.exchange.ranges.on_imported(signed.block.number, signed.at_slot, len(signed.encode())))
+        self._emit(*self.exchange.ranges.on_imported(signed.block.number, signed.at_slot, signed.encode))
         for child, peer in self.waiting.children_of(root):
             self._check_block(child, peer)
 

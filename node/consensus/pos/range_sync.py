@@ -21,7 +21,10 @@ STALLED_SLOTS: Final = 4
 PAUSED_SLOTS: Final = 2
 """If no further block of an answer has come for so many slots, the answer had no room for the others."""
 SMALL_ANSWER_BYTES: Final = 256 * 1024
-"""After a smaller answer the node asks for twice as many blocks. Far below the limit: a short answer costs a pause."""
+"""After a complete answer below this size, the node asks for twice as many blocks.
+
+It is far below the size limit of an answer, because the node waits PAUSED_SLOTS for blocks that did not fit.
+"""
 
 
 class RangeSync:
@@ -133,8 +136,11 @@ class RangeSync:
         if peer == self._peer and number == self._asked.start:
             self._unconnected = True
 
-    def on_imported(self, number: int, at_slot: int, size: int) -> list[Effect]:
-        """Go on when the last block of a request has been imported. ``size``: the bytes of the block's message."""
+    def on_imported(self, number: int, at_slot: int, encode: Callable[[], bytes]) -> list[Effect]:
+        """Go on when the last block of a request has been imported.
+
+        ``encode`` returns the block's message. It is only called for blocks of a sync, whose size matters.
+        """
         slot = self._tree.store.slot
         if self._peer is None:
             return []
@@ -146,7 +152,7 @@ class RangeSync:
             # a recent block, not part of the sync
             return []
         self._active_slot, self._imported = slot, number
-        self._answer_bytes += size
+        self._answer_bytes += len(encode())
         if number + 1 < self._asked.stop:
             return []
         if self._answer_bytes < SMALL_ANSWER_BYTES:

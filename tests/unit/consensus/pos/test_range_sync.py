@@ -28,7 +28,7 @@ def test_after_a_short_answer_the_node_goes_on_but_pauses_its_duties_no_longer()
 
     assert asked(100) == [GetBlocksByRange(1, RANGE_MAX)]
     assert not sync.catching_up, "a claim is not enough"
-    assert sync.on_imported(3, at_slot=3, size=500) == []
+    assert sync.on_imported(3, at_slot=3, encode=bytes) == []
     assert asked(100 + PAUSED_SLOTS - 1) == []
     assert asked(100 + PAUSED_SLOTS) == [GetBlocksByRange(4, 3)]
     assert asked(100 + STALLED_SLOTS - 1) == []
@@ -47,13 +47,13 @@ def test_after_large_blocks_the_requests_grow_while_the_answers_are_small(size: 
     engine.tree.store.slot = 1000
     sync.on_peer_ahead(b"peer", ahead, lambda number: None)
     for number in (1, 2):
-        sync.on_imported(number, at_slot=number, size=900_000)
+        sync.on_imported(number, at_slot=number, encode=lambda: bytes(900_000))
     engine.tree.store.slot += PAUSED_SLOTS
     (sent,) = sync.on_peer_ahead(b"peer", ahead, lambda number: None)
     for count in counts:
         assert sent.message.count == count
         numbers = range(sent.message.first, sent.message.first + count)
-        (sent,) = [effect for number in numbers for effect in sync.on_imported(number, at_slot=number, size=size)]
+        (sent,) = [effect for number in numbers for effect in sync.on_imported(number, number, lambda: bytes(size))]
 
 
 def test_a_sync_goes_on_where_it_has_stopped() -> None:
@@ -65,8 +65,8 @@ def test_a_sync_goes_on_where_it_has_stopped() -> None:
         return [effect.message.first for effect in sync.on_peer_ahead(b"peer", ahead, lambda number: None)]
 
     assert firsts(100) == [1]
-    assert len(sync.on_imported(RANGE_MAX, at_slot=RANGE_MAX, size=500)) == 1
-    assert sync.on_imported(ahead.head_number, at_slot=100, size=500) == []
+    assert len(sync.on_imported(RANGE_MAX, at_slot=RANGE_MAX, encode=bytes)) == 1
+    assert sync.on_imported(ahead.head_number, at_slot=100, encode=bytes) == []
     assert sync.catching_up, "that was a new block of the node's own branch"
     assert firsts(100 + PAUSED_SLOTS) == [RANGE_MAX + 1], "no answer has come"
     assert firsts(100 + STALLED_SLOTS - 1) == []
