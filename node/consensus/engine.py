@@ -281,7 +281,7 @@ class SendStored:
     peer: bytes
     hashes: tuple[Hash32, ...]
     extras: frozenset[Hash32] = frozenset()
-    """The blocks in ``hashes`` that the peer has not asked for. It gets each of these at most once in a session."""
+    """The blocks in ``hashes`` that the peer has not asked for. The sender skips those that it remembers sending."""
 
 
 @frozen
