@@ -140,14 +140,21 @@ class Judge:
         """``by`` has evidence against ``node``, which is honest."""
         raise InvariantViolated(Invariant.HONESTY, f"{by} convicts {node} of {what}, and {node} is honest")
 
-    def forget_below(self, number: int) -> None:
-        """Remove blocks below a height that all nodes have finalized, because a network can run for weeks."""
+    def forget_blocks(self, distance: int) -> set[int]:
+        """Remove final blocks that are further than ``distance`` from each node's finalized one. Returns their heights.
+
+        A network can run for weeks, also with a dead node. If that node returns on another branch, the hashes of its
+        later blocks show this, too.
+        """
         for facts in self._nodes.values():
-            for height in [height for height in facts.chain if height < min(number, facts.finalized)]:
+            for height in [height for height in facts.chain if height < facts.finalized - distance]:
                 for transaction in facts.chain.pop(height).transactions:
                     facts.included_at.pop(transaction, None)
-        for height in [height for height in self._final if height < number]:
+        marks = set(self.finalized().values())
+        forgotten = {height for height in self._final if all(abs(height - mark) > distance for mark in marks)}
+        for height in forgotten:
             del self._final[height]
+        return forgotten
 
     def forget_transactions(self, depth: int) -> None:
         """Remove the transactions of blocks that are at least ``depth`` below a node's finalized one.

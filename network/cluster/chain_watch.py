@@ -32,7 +32,8 @@ CONTENT_PER_CALL: Final = 32
 TRANSACTIONS_PER_CALL: Final = 5_000
 """A request asks for at most CONTENT_PER_CALL blocks, and for fewer if they may have more transactions than this."""
 KEPT_BLOCKS: Final = 2_048
-"""Blocks that are older than this, counted from the lowest finalized one, are forgotten."""
+"""Final blocks are forgotten if they are further than this from the finalized block of each node."""
+LOOKS_PER_CLEANUP: Final = 64
 SUPPLY_SECONDS: Final = 4.0
 SUPPLY_BLOCKS: Final = 16
 """How far below the finalized block to look for one whose balances were not checked yet.
@@ -321,10 +322,9 @@ class ChainWatch:
         for key, block in self._contents.items():
             if block.transactions and block.number <= old:  # they were checked on the first node that had the block
                 self._contents[key] = block.without_transactions()
-        lowest = min(self._judge.finalized().values(), default=0) - KEPT_BLOCKS
-        if lowest > 0 and not self.looks % 64:
-            self._judge.forget_below(lowest)
-            self._contents = {key: block for key, block in self._contents.items() if block.number >= lowest}
+        if not self.looks % LOOKS_PER_CLEANUP:
+            forgotten = self._judge.forget_blocks(KEPT_BLOCKS)
+            self._contents = {key: block for key, block in self._contents.items() if block.number not in forgotten}
 
 
 class _Contradiction(Exception):

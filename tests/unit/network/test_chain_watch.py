@@ -9,7 +9,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from evmesh.network.cluster import companion, judge_process
+from evmesh.network.cluster import chain_watch, companion, judge_process
 from evmesh.network.cluster.chain_watch import CONTRADICTIONS_MAX, SUPPLY_BLOCKS, TRANSACTIONS_PER_CALL, ChainWatch
 from evmesh.network.cluster.fault_board import Board, change_board, read_board
 from evmesh.network.cluster.process import record_of
@@ -346,6 +346,41 @@ def test_transactions_of_old_blocks_are_forgotten_even_if_a_node_is_behind(watch
     watch.look()
     n1.blocks = [*blocks, block(len(blocks), blocks[-1]["hash"], transactions=[("t0.", 0)])]
     assert "nonce 0" in broken(watch, Invariant.VALIDITY), "an old transaction is still found"
+
+
+@pytest.fixture
+def one_stays_behind(watched, monkeypatch):
+    """n1 has finalized #40, and n0 has gone on to #200. The watch keeps the blocks within 10 of these two."""
+    _, watch, n0, n1 = watched
+    monkeypatch.setattr(chain_watch, "KEPT_BLOCKS", 10)
+    monkeypatch.setattr(chain_watch, "LOOKS_PER_CLEANUP", 1)
+    watch.look()
+    n0.blocks, n0.finalized = chain(200), 200
+    n1.blocks, n1.finalized = n0.blocks[:41], 40
+    watch.look()
+    return watch, n0, n1
+
+
+def test_old_blocks_are_forgotten_even_if_a_node_stays_behind(one_stays_behind):
+    watch, n0, _ = one_stays_behind
+    remembered = pickle.dumps((watch._contents, watch._judge))
+    kept = [number for number in range(1, 201) if bytes.fromhex(n0.blocks[number]["hash"][2:]) in remembered]
+    assert [number for number in kept if not 29 <= number <= 50] == list(range(189, 201))  # 189 as a parent
+
+
+def test_a_node_can_catch_up_through_forgotten_blocks(one_stays_behind):
+    watch, n0, n1 = one_stays_behind
+    for number in (100, 200):
+        n1.blocks, n1.finalized = n0.blocks[: number + 1], number
+        watch.look()
+        assert watch._judge.finalized()["n1"] == number
+
+
+@pytest.mark.parametrize(("fork", "head"), [(40, 41), (100, 200)])
+def test_a_node_that_was_behind_is_still_compared_with_the_others(one_stays_behind, fork, head):
+    watch, n0, n1 = one_stays_behind
+    n1.blocks, n1.finalized = chain(head - fork, "other", n0.blocks[: fork + 1]), head
+    broken(watch, Invariant.AGREEMENT)
 
 
 def test_full_blocks_are_requested_a_few_at_a_time(watched):
