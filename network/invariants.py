@@ -150,7 +150,7 @@ class Judge:
             for height in [height for height in facts.chain if height < facts.finalized - distance]:
                 for transaction in facts.chain.pop(height).transactions:
                     facts.included_at.pop(transaction, None)
-        marks = set(self.finalized().values())
+        marks = set(self.finalized().values()) or {self.first}
         forgotten = {height for height in self._final if all(abs(height - mark) > distance for mark in marks)}
         for height in forgotten:
             del self._final[height]

@@ -80,6 +80,14 @@ def test_a_node_forgets_over_a_restart() -> None:
     seen(Invariant.MEMORY, judge_with("a", blocks, 3), "on_restart", "a", chain(3, "other"), 3)
 
 
+def test_the_first_blocks_are_kept_when_all_nodes_have_lost_their_disks() -> None:
+    judge, other = judge_with("a", chain(3), 3), chain(1, "other")
+    judge.on_lost_disk("a")
+    judge.forget_blocks(10)
+    judge.on_head("a", other)
+    seen(Invariant.AGREEMENT, judge, "on_finalized", "a", 1, other[0].block_hash)
+
+
 def test_blocks_hang_together() -> None:
     blocks = chain(3)
     seen(Invariant.LINKAGE, Judge(GENESIS), "on_head", "a", blocks[1:])
