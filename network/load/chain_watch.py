@@ -41,6 +41,7 @@ class ChainWatch:
         self._first = -1
         self.finalized = -1
         self.blocks: dict[int, SeenBlock] = {}
+        """By number, in ascending order."""
         self.included: dict[str, float] = {}
         self.final: dict[str, float] = {}
         self.undone = 0
@@ -86,8 +87,8 @@ class ChainWatch:
             number -= 1
         # remove all replaced blocks first: a transaction can have a lower block number on the new branch
         lowest = fresh[-1].number if fresh else head + 1
-        for number in [number for number in self.blocks if number >= lowest]:
-            self._undo(self.blocks.pop(number))
+        while self.blocks and next(reversed(self.blocks)) >= lowest:
+            self._undo(self.blocks.popitem()[1])
         for block in reversed(fresh):
             self._take(block)
         self._head = head

@@ -5,17 +5,32 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
+from bisect import bisect_right
 from collections.abc import AsyncIterator, Callable, Sequence
-from typing import Any, Final
+from itertools import accumulate
+from typing import Final
 
 from evmesh.network.accounts import Account
-from evmesh.network.load.chain_watch import ChainWatch
-from evmesh.network.load.generator import Generator, LoadClient, Pace, Refused, Shot, Target, Unreachable, open_session
+from evmesh.network.load.chain_watch import ChainWatch, SeenBlock
+from evmesh.network.load.generator import (
+    BATCH_CALLS,
+    Generator,
+    LoadClient,
+    Pace,
+    Refused,
+    Shot,
+    Target,
+    Unreachable,
+    open_session,
+)
 from evmesh.network.load.report import Report, make_report
 from evmesh.network.load.workloads import Draw
 
 LOOK_SECONDS: Final = 0.1
 REPEAT_SECONDS: Final = 1.0
+OTHER_NODES_SECONDS: Final = 5.0
+"""How long to wait for the other nodes when all transactions are final on one."""
+BATCH_RECEIPTS: Final = 1_000
 
 ShowCount = Callable[[str, int], None]
 """Called with the progress: ``sent`` or ``final``, and the number so far."""
@@ -75,33 +90,39 @@ async def _repeat_lost(generator: Generator, watches: Sequence[ChainWatch]) -> N
 
 async def _settle(shots: Sequence[Shot], watches: Sequence[ChainWatch], seconds: float, report: ShowCount) -> None:
     wanted = [shot.hash for shot in shots if shot.acknowledged is not None]
+    not_final = dict.fromkeys(watches, wanted)
     best, since = -1, time.monotonic()
     while True:
+        not_final = {watch: [name for name in names if name not in watch.final] for watch, names in not_final.items()}
         # ignore unreachable nodes: what is final on one honest node is final
-        count = max((sum(transaction in watch.final for transaction in wanted) for watch in watches), default=0)
+        count = len(wanted) - min(map(len, not_final.values()))
         report("final", count)
         if count > best:
             best, since = count, time.monotonic()
-        if all(all(transaction in watch.final for transaction in wanted) for watch in watches):
-            return
-        alive = [watch for watch in watches if watch.finalized == max(other.finalized for other in watches)]
-        if count == len(wanted) and time.monotonic() - since > min(seconds, 5.0) and alive:
-            return
-        if time.monotonic() - since > seconds:
+        patience = min(seconds, OTHER_NODES_SECONDS) if count == len(wanted) else seconds
+        if not any(not_final.values()) or time.monotonic() - since > patience:
             return
         await asyncio.sleep(LOOK_SECONDS)
 
 
 async def _failed(clients: Sequence[LoadClient], watches: Sequence[ChainWatch], shots: Sequence[Shot]) -> int:
     """The number of transactions with a failed receipt."""
-    names = dict.fromkeys(shot.hash for shot in shots)
-    place = max(range(len(watches)), key=lambda index: len(watches[index].included))
-    count = 0
-    for block in watches[place].blocks.values():
-        if any(transaction in names for transaction in block.transactions):
-            with contextlib.suppress(Unreachable, Refused):
-                receipts: list[dict[str, Any]] = await clients[place].call("eth_getBlockReceipts", hex(block.number))
-                count += sum(
-                    receipt["transactionHash"] in names and receipt["status"] != "0x1" for receipt in receipts or ()
-                )
+    names = {shot.hash for shot in shots}
+    client, watch = max(zip(clients, watches, strict=True), key=lambda pair: len(pair[1].included))
+    blocks = [block for block in watch.blocks.values() if not names.isdisjoint(block.transactions)]
+    count = done = 0
+    while batch := _batch_of(blocks[done : done + BATCH_CALLS]):
+        try:
+            answers = await client.call_each("eth_getBlockReceipts", [[hex(block.number)] for block in batch])
+        except (Unreachable, Refused):
+            answers = [None]
+        receipts = (receipt for answer in answers for receipt in answer or ())
+        count += sum(receipt["transactionHash"] in names and receipt["status"] != "0x1" for receipt in receipts)
+        done += len(answers)
     return count
+
+
+def _batch_of(blocks: Sequence[SeenBlock]) -> Sequence[SeenBlock]:
+    """The first blocks that have at most BATCH_RECEIPTS transactions together, or a single larger one."""
+    totals = list(accumulate(len(block.transactions) for block in blocks))
+    return blocks[: max(1, bisect_right(totals, BATCH_RECEIPTS))]

@@ -11,6 +11,7 @@ from aiohttp import web
 
 from evmesh.network.accounts import derive_accounts
 from evmesh.network.failures import Failure
+from evmesh.network.load import run
 from evmesh.network.load.chain_watch import ChainWatch, SeenBlock
 from evmesh.network.load.contracts import bundled
 from evmesh.network.load.generator import CONNECTIONS, Generator, LoadClient, Pace, Shot, Target, open_session
@@ -341,6 +342,49 @@ async def test_a_watch_reads_many_blocks_with_few_requests(blocks_in_a_response)
         await watch._look()
     assert list(watch.blocks) == list(range(201))
     assert node.requests < 30
+
+
+@pytest.mark.parametrize(
+    ("each", "blocks_in_a_response", "requests"), [(1, 1000, 2), (1, 10, 10), (500, 1000, 50), (1500, 1000, 100)]
+)
+async def test_the_receipts_of_small_blocks_are_read_with_few_requests(each, blocks_in_a_response, requests):
+    """Each of the 100 blocks has one transaction of the load, and ``each`` in all. Those of odd blocks have failed."""
+    given = Counter()
+
+    async def answer(method, params):
+        given[node.requests] += 1
+        if given[node.requests] > blocks_in_a_response:
+            return Exception("response too large")
+        own = {"transactionHash": params[0], "status": hex(int(params[0], 16) % 2 == 0)}
+        return [own, {"transactionHash": "other", "status": "0x0"}]
+
+    node = StandIn(answer)
+    async with node.serve() as client:
+        watch = ChainWatch(client)
+        watch.blocks = {number: seen(number, 0.0, hex(number), *["other"] * (each - 1)) for number in range(100)}
+        shots = [Shot(number, "transfers", 0, 0, 0.0, number, hex(number)) for number in range(100)]
+        assert await run._failed([client], [watch], shots) == 50
+    assert node.requests == requests
+
+
+async def test_waiting_for_finality_does_not_look_again_at_final_transactions(monkeypatch):
+    class Counting(dict):
+        def __contains__(self, transaction):
+            asked[transaction] += 1
+            return super().__contains__(transaction)
+
+    def report(what, count):
+        counts.append(count)
+        if len(counts) == 3:
+            watch.final["late"] = 0.0
+
+    monkeypatch.setattr(run, "LOOK_SECONDS", 0)
+    asked, counts = Counter(), []
+    watch = ChainWatch(LoadClient(None, Target("n0", "")))
+    watch.final = Counting(early=0.0)
+    shots = [Shot(0, "transfers", 0, 0, 0.0, 0, name, acknowledged=0.0) for name in ("early", "late")]
+    await run._settle(shots, [watch], 60, report)
+    assert (asked["early"], counts) == (1, [1, 1, 1, 2])
 
 
 @pytest.mark.parametrize("draw", [transfers(), deploys(), blobs()])
