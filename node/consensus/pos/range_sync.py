@@ -25,6 +25,11 @@ SMALL_ANSWER_BYTES: Final = 256 * 1024
 
 It is far below the size limit of an answer, because the node waits PAUSED_SLOTS for blocks that did not fit.
 """
+BLOCKS_PER_STATUS: Final = 240
+"""The node requests at most so many blocks until the peer's next status, which comes in each slot.
+
+A peer sends only ANSWERED_MAX blocks and votes in a slot (exchange.py). Asking for more would cost PAUSED_SLOTS.
+"""
 
 
 class RangeSync:
@@ -39,6 +44,8 @@ class RangeSync:
         """The numbers in the latest request."""
         self._count = RANGE_MAX
         """How many blocks an answer has room for, as far as known."""
+        self._allowance = 0
+        """How many more blocks the node may request before the peer's next status."""
         self._answer_bytes = 0
         """The size of the blocks that the latest request has brought."""
         self._imported = 0
@@ -71,7 +78,7 @@ class RangeSync:
         return {"from": self._tree.head().header.number, "to": self._last} if self.catching_up else None
 
     def on_peer_ahead(self, peer: bytes, status: Status, forget: Callable[[int], None]) -> list[Effect]:
-        """Begin an attempt, or go on after an answer that was short or did not come.
+        """Begin an attempt, or go on if the allowance was used up, or if an answer was short or did not come.
 
         ``forget(number)`` drops the waiting blocks with this number.
         """
@@ -81,11 +88,15 @@ class RangeSync:
             forget(first)  # else triage drops the answer's first block as a copy, and on_unknown_parent misses it
             self._peer, self._head, self._last = peer, status.head, status.head_number
             self._active_slot, self._count, self._imported, self._unconnected = slot, RANGE_MAX, 0, False
+            self._allowance = BLOCKS_PER_STATUS
             return self._ask(first)
         if peer != self._peer:
             return []
+        self._allowance = BLOCKS_PER_STATUS
         if not self._imported:
             return self._try_after_finalized()
+        if self._imported + 1 >= self._asked.stop:  # the answer was complete, but the allowance was used up
+            return self._ask(self._imported + 1)
         if slot < self._active_slot + PAUSED_SLOTS:
             return []
         if self._imported in self._asked:
@@ -124,7 +135,8 @@ class RangeSync:
         return min((self._imported if broke_off else tree.head().header.number) + 1, last)
 
     def _ask(self, first: int) -> list[Effect]:
-        self._asked = range(first, min(first + self._count, self._last + 1))
+        self._asked = range(first, min(first + self._count, first + self._allowance, self._last + 1))
+        self._allowance -= len(self._asked)
         self._answer_bytes = 0
         if self._peer is None or not self._asked:
             self._peer = None
@@ -153,7 +165,7 @@ class RangeSync:
             return []
         self._active_slot, self._imported = slot, number
         self._answer_bytes += len(encode())
-        if number + 1 < self._asked.stop:
+        if number + 1 < self._asked.stop or not self._allowance:
             return []
         if self._answer_bytes < SMALL_ANSWER_BYTES:
             self._count = min(2 * self._count, RANGE_MAX)

@@ -111,6 +111,17 @@ def _heal(net: Net, seconds: int) -> set[bytes]:
     return {node.head for node in net.nodes if node.up}
 
 
+def test_a_fast_node_gets_blocks_in_each_slot_although_its_peer_has_a_limit() -> None:
+    net = _net()
+    late = net.nodes[3]
+    late.stop()
+    net.run(700)
+    net.execute_ms = 1
+    late.start()
+    net.run(3)
+    assert late.head == net.nodes[0].head
+
+
 def test_a_node_on_another_branch_does_not_wait_until_its_first_request_stalls() -> None:
     net = _net()
     _split(net, {0}, 30)
