@@ -15,7 +15,9 @@ import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
+from itertools import pairwise
 from typing import Final, Protocol
 
 from evmesh.node.chain.head import ForkchoiceError
@@ -183,7 +185,7 @@ class ConsensusDriver:
                         await self._wake.wait()
                         continue
                     turn.begin_item()
-                    for effect in self.engine.handle(waiting.popleft()):
+                    for effect in _with_joined_writes(self.engine.handle(waiting.popleft())):
                         await self._perform(effect)
                     if self._heard and turn.is_over():
                         await asyncio.sleep(0)
@@ -451,3 +453,12 @@ class ConsensusDriver:
         candidates = self.block_jobs.candidates(header, header.timestamp + 1) if hopeful else ()
         if self._chain.wants_block(any(True for _ in candidates)):
             self.pool_has_work(new=False)
+
+
+def _with_joined_writes(effects: list[Effect]) -> list[Effect]:
+    """If a block becomes the head right after it is stored, let one write do both. Each write waits for the disk."""
+    for index, (store, move) in enumerate(pairwise(effects)):
+        if isinstance(store, StoreBlock) and isinstance(move, Forkchoice) and move.head == store.block.hash:
+            joined = replace(move, seals={**move.seals, move.head: store.seal})
+            return [*effects[:index], joined, *effects[index + 2 :]]
+    return effects

@@ -22,6 +22,7 @@ from evmesh.node.consensus.pos import core, range_sync
 from evmesh.node.consensus.pos.exchange import WaitingBlocks
 from evmesh.node.consensus.pos.messages import decode
 from evmesh.node.pool_follows import follow_head
+from evmesh.node.storage import schema
 from evmesh.node.types import transactions
 from evmesh.node.types.transactions import Transaction
 
@@ -71,6 +72,17 @@ def test_blocks_come_each_slot_and_are_final_within_eight_seconds() -> None:
         assert tags == sorted(tags)
         assert tags[0] < tags[2], "the head is not final at once, and nothing says so"
         simulation.check_same_chains()
+
+
+def test_a_block_that_becomes_the_head_is_stored_in_the_same_write() -> None:
+    with _simulation(1) as simulation:
+        simulation.start()
+        writes: list[set[bytes]] = []
+        simulation.world.machines["n0"].disk.on_write = lambda batch: writes.append(set(batch.entries))
+        assert simulation.run_until_height(10)
+        with_seal = [keys for keys in writes if any(key.startswith(schema.SEAL) for key in keys)]
+        assert len(with_seal) == simulation.nodes["n0"].chain.head.number
+        assert all(schema.mark("head") in keys for keys in with_seal)
 
 
 def test_what_a_losing_branch_held_is_told_as_removed_and_comes_again() -> None:
