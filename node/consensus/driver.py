@@ -92,6 +92,8 @@ MUTED_A_POINT: Final = 32
 """A peer loses score after so many messages of muted peers."""
 INBOX_MAX: Final = 4096
 """Messages of peers that wait for the engine. Further ones are ignored; peers may send them again."""
+JOINED_GAS_MAX: Final = 10_000_000
+"""A larger block is stored in a write of its own. With blocks of 200 M gas, one write raised peak memory by 5 MB."""
 
 
 class MessageSigner(Protocol):
@@ -456,9 +458,11 @@ class ConsensusDriver:
 
 
 def _with_joined_writes(effects: list[Effect]) -> list[Effect]:
-    """If a block becomes the head right after it is stored, let one write do both. Each write waits for the disk."""
+    """If a small block is stored and then becomes the head, let one write do both. Each write waits for the disk."""
     for index, (store, move) in enumerate(pairwise(effects)):
-        if isinstance(store, StoreBlock) and isinstance(move, Forkchoice) and move.head == store.block.hash:
-            joined = replace(move, seals={**move.seals, move.head: store.seal})
-            return [*effects[:index], joined, *effects[index + 2 :]]
+        if isinstance(store, StoreBlock) and isinstance(move, Forkchoice):
+            header = store.block.header
+            if move.head == header.hash and header.gas_used <= JOINED_GAS_MAX:
+                joined = replace(move, seals={**move.seals, header.hash: store.seal})
+                return [*effects[:index], joined, *effects[index + 2 :]]
     return effects
