@@ -93,7 +93,7 @@ MUTED_A_POINT: Final = 32
 INBOX_MAX: Final = 4096
 """Messages of peers that wait for the engine. Further ones are ignored; peers may send them again."""
 JOINED_GAS_MAX: Final = 10_000_000
-"""A larger block is stored in a write of its own. With blocks of 200 M gas, one write raised peak memory by 5 MB."""
+"""A larger block is stored in a write of its own, because a joined write would raise the node's peak memory."""
 
 
 class MessageSigner(Protocol):
