@@ -15,9 +15,7 @@ import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from dataclasses import replace
 from functools import partial
-from itertools import pairwise
 from typing import Final, Protocol
 
 from evmesh.node.chain.head import ForkchoiceError
@@ -92,8 +90,6 @@ MUTED_A_POINT: Final = 32
 """A peer loses score after so many messages of muted peers."""
 INBOX_MAX: Final = 4096
 """Messages of peers that wait for the engine. Further ones are ignored; peers may send them again."""
-JOINED_GAS_MAX: Final = 10_000_000
-"""A larger block is stored in a write of its own, because a joined write would raise the node's peak memory."""
 
 
 class MessageSigner(Protocol):
@@ -187,7 +183,7 @@ class ConsensusDriver:
                         await self._wake.wait()
                         continue
                     turn.begin_item()
-                    for effect in _with_joined_writes(self.engine.handle(waiting.popleft())):
+                    for effect in self.engine.handle(waiting.popleft()):
                         await self._perform(effect)
                     if self._heard and turn.is_over():
                         await asyncio.sleep(0)
@@ -455,14 +451,3 @@ class ConsensusDriver:
         candidates = self.block_jobs.candidates(header, header.timestamp + 1) if hopeful else ()
         if self._chain.wants_block(any(True for _ in candidates)):
             self.pool_has_work(new=False)
-
-
-def _with_joined_writes(effects: list[Effect]) -> list[Effect]:
-    """If a small block is stored and then becomes the head, let one write do both. Each write waits for the disk."""
-    for index, (store, move) in enumerate(pairwise(effects)):
-        if isinstance(store, StoreBlock) and isinstance(move, Forkchoice):
-            header = store.block.header
-            if move.head == header.hash and header.gas_used <= JOINED_GAS_MAX:
-                joined = replace(move, seals={**move.seals, header.hash: store.seal})
-                return [*effects[:index], joined, *effects[index + 2 :]]
-    return effects

@@ -16,13 +16,12 @@ from evmesh.network.simulator.simulation import Simulation
 from evmesh.network.simulator.traffic import FEES, Traffic
 from evmesh.network.wallet import build
 from evmesh.node import node as node_module
-from evmesh.node.consensus import driver, sending
+from evmesh.node.consensus import sending
 from evmesh.node.consensus.engine import SendDecided, SendStored
 from evmesh.node.consensus.pos import core, range_sync
 from evmesh.node.consensus.pos.exchange import WaitingBlocks
 from evmesh.node.consensus.pos.messages import decode
 from evmesh.node.pool_follows import follow_head
-from evmesh.node.storage import schema
 from evmesh.node.types import transactions
 from evmesh.node.types.transactions import Transaction
 
@@ -72,23 +71,6 @@ def test_blocks_come_each_slot_and_are_final_within_eight_seconds() -> None:
         assert tags == sorted(tags)
         assert tags[0] < tags[2], "the head is not final at once, and nothing says so"
         simulation.check_same_chains()
-
-
-@pytest.mark.parametrize(("gas_max", "stored_alone"), [(driver.JOINED_GAS_MAX, 0), (21_000, 1)])
-def test_a_small_block_is_stored_and_becomes_the_head_in_one_write(
-    gas_max: int, stored_alone: int, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(driver, "JOINED_GAS_MAX", gas_max)
-    with _simulation(1) as simulation:
-        simulation.start()
-        writes: list[set[bytes]] = []
-        simulation.world.machines["n0"].disk.on_write = lambda batch: writes.append(set(batch.entries))
-        assert simulation.run_until_height(3)
-        _send(simulation, "n2", 9, 0)
-        assert simulation.run_until_height(10)
-        with_seal = [keys for keys in writes if any(key.startswith(schema.SEAL) for key in keys)]
-        assert len(with_seal) == simulation.nodes["n0"].chain.head.number
-        assert sum(schema.mark("head") not in keys for keys in with_seal) == stored_alone
 
 
 def test_what_a_losing_branch_held_is_told_as_removed_and_comes_again() -> None:
