@@ -143,8 +143,8 @@ class Judge:
     def forget_blocks(self, distance: int) -> set[int]:
         """Remove final blocks that are further than ``distance`` from each node's finalized one. Returns their heights.
 
-        A network can run for weeks, also with a dead node. If that node returns on another branch, the hashes of its
-        later blocks show this, too.
+        A network can run for weeks, also with a dead node. If that node returns and finalizes a wrong block at a
+        forgotten height, its later blocks differ, too, and the judge compares those.
         """
         for facts in self._nodes.values():
             for height in [height for height in facts.chain if height < facts.finalized - distance]:

@@ -31,6 +31,7 @@ REPEAT_SECONDS: Final = 1.0
 OTHER_NODES_SECONDS: Final = 5.0
 """How long to wait for the other nodes when all transactions are final on one."""
 BATCH_RECEIPTS: Final = 1_000
+"""A request asks for at most so many receipts, unless one block has more."""
 
 ShowCount = Callable[[str, int], None]
 """Called with the progress: ``sent`` or ``final``, and the number so far."""
@@ -93,7 +94,7 @@ async def _settle(shots: Sequence[Shot], watches: Sequence[ChainWatch], seconds:
     not_final = dict.fromkeys(watches, wanted)
     best, since = -1, time.monotonic()
     while True:
-        not_final = {watch: [name for name in names if name not in watch.final] for watch, names in not_final.items()}
+        not_final = {watch: [tx for tx in hashes if tx not in watch.final] for watch, hashes in not_final.items()}
         # ignore unreachable nodes: what is final on one honest node is final
         count = len(wanted) - min(map(len, not_final.values()))
         report("final", count)

@@ -78,7 +78,7 @@ class RangeSync:
         return {"from": self._tree.head().header.number, "to": self._last} if self.catching_up else None
 
     def on_peer_ahead(self, peer: bytes, status: Status, forget: Callable[[int], None]) -> list[Effect]:
-        """Begin an attempt, or go on if the allowance was used up, or if an answer was short or did not come.
+        """Begin an attempt, or resume one that has paused: its allowance was used up, or an answer was incomplete.
 
         ``forget(number)`` drops the waiting blocks with this number.
         """
