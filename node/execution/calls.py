@@ -383,28 +383,24 @@ ACCESS_LIST_ROUNDS_MAX: Final = 16
 
 
 class _RecordingJournal(JournaledState):
-    """Records each account and slot that code accesses, also in reverted frames."""
+    """Records the slots and the cold accounts that code accesses, also in reverted frames."""
 
-    __slots__ = ("_recording", "created", "touched_slots")
+    __slots__ = ("code_runs", "created", "touched_slots")
 
     def __init__(self, view: StateView) -> None:
         super().__init__(view)
         self.touched_slots: dict[Address, dict[int, bool]] = {}
         self.created: dict[Address, bool] = {}
-        self._recording = False
-
-    def checkpoint(self) -> int:
-        """Start recording at the first checkpoint, when code starts: all earlier accesses are by the rules."""
-        self._recording = True
-        return super().checkpoint()
+        self.code_runs = False
 
     def access_address(self, address: Address) -> bool:
-        if self._recording:
+        cold = super().access_address(address)
+        if cold and self.code_runs:
             self.touched_slots.setdefault(address, {})
-        return super().access_address(address)
+        return cold
 
     def access_slot(self, address: Address, slot: int) -> bool:
-        if self._recording:
+        if self.code_runs:
             self.touched_slots.setdefault(address, {})[slot] = True
         return super().access_slot(address, slot)
 
@@ -416,49 +412,41 @@ class _RecordingJournal(JournaledState):
 class _FrameByFrame:
     """Runs frames only. The native machine would run the whole message and not report each access to the journal."""
 
-    def __init__(self, vm: VirtualMachine) -> None:
+    def __init__(self, vm: VirtualMachine, journal: _RecordingJournal) -> None:
         self._vm = vm
+        self._journal = journal
 
     def run_frame(self, frame: Frame, tracer: Tracer | None = None) -> FrameResult:
         """Run the frame on the wrapped machine."""
+        self._journal.code_runs = True
         return self._vm.run_frame(frame, tracer)
 
 
 def create_access_list(request: CallRequest, setup: CallSetup) -> AccessListResult:
     """The access list (EIP-2930) with all accounts and slots that the call accesses. Raises InvalidTransaction.
 
-    Accounts that are warm anyway (sender, target, coinbase, precompiles) and those that the call creates are listed
-    only if the call accesses their slots.
+    An account is listed only for its slots if the call creates it, or if it is warm before code runs: the sender, the
+    target, a precompile, an authority (EIP-7702), and from Shanghai on the coinbase.
     """
-    context = replace(setup.context, vm=_FrameByFrame(setup.context.vm))
     entries = request.access_list
     for _ in range(ACCESS_LIST_ROUNDS_MAX):
         journal = _RecordingJournal(setup.view)
+        context = replace(setup.context, vm=_FrameByFrame(setup.context.vm, journal))
         attempt = replace(request, access_list=entries)
         result = run_call(attempt, setup.gas_of(request), journal, context)
-        found = _merged(entries, journal, request, context)
+        found = _merged(entries, journal)
         if found == entries:
             break
         entries = found
     return AccessListResult(access_list=entries, gas_used=result.gas_used, outcome=result.outcome)
 
 
-def _merged(
-    entries: tuple[AccessListEntry, ...],
-    journal: _RecordingJournal,
-    request: CallRequest,
-    context: ExecutionContext,
-) -> tuple[AccessListEntry, ...]:
+def _merged(entries: tuple[AccessListEntry, ...], journal: _RecordingJournal) -> tuple[AccessListEntry, ...]:
     """``entries`` and the further accesses that ``journal`` recorded, in order of the first access."""
     merged: dict[Address, dict[int, bool]] = {}
     for address, slots in entries:
         merged.setdefault(address, {}).update(dict.fromkeys(slots, True))
     for address, touched in journal.touched_slots.items():
-        warm_anyway = (
-            address in (request.sender, request.to, context.block.coinbase)
-            or address in context.spec.precompiles
-            or address in journal.created
-        )
-        if touched or not warm_anyway:
+        if touched or address not in journal.created:
             merged.setdefault(address, {}).update(touched)
     return tuple((address, tuple(slots)) for address, slots in merged.items())

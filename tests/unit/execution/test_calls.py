@@ -20,10 +20,11 @@ from evmesh.node.execution.calls import (
     create_access_list,
     estimate_gas,
 )
+from evmesh.node.forks import amsterdam, london, osaka
 from evmesh.node.primitives.scalars import ETHER, GWEI, Address
 from evmesh.node.state.genesis_state import GenesisAccount
 from evmesh.node.types.invalid import InvalidTransaction, TransactionReason
-from tests.unit.execution.world import COINBASE, NOBODY, SENDERS, World, contract, transaction
+from tests.unit.execution.world import CHAIN_ID, COINBASE, NOBODY, SENDERS, World, authorization, contract, transaction
 
 GAS_CAP = 50_000_000
 ANSWER, REVERTER, STORER, HUNGRY, PROXY, BASE_FEE, LOOP, CLEARER = (contract(number) for number in range(1, 9))
@@ -202,6 +203,35 @@ def test_access_list_keeps_what_was_given_and_leaves_out_what_is_warm() -> None:
     world = World({ANSWER: GenesisAccount(nonce=1, code=bytes.fromhex("413133313031" + "6004315000"))})
     assert asked(create_access_list, CallRequest(sender=SENDERS[0], to=ANSWER), world).access_list == ()
     assert world.head.coinbase == COINBASE
+
+
+def reads_balance_of(address: Address) -> GenesisAccount:
+    return GenesisAccount(nonce=1, code=bytes.fromhex("73" + address.hex() + "3100"))
+
+
+@pytest.mark.parametrize("fork", [osaka, amsterdam], ids=["osaka", "amsterdam"])
+@pytest.mark.parametrize(
+    ("chain_id", "read", "listed"),
+    [(CHAIN_ID, SENDERS[1], []), (CHAIN_ID, NOBODY, [NOBODY]), (CHAIN_ID + 1, SENDERS[1], [SENDERS[1]])],
+    ids=["read", "not read", "other chain"],
+)
+def test_access_list_leaves_out_an_authority_that_is_warm(fork, chain_id, read, listed) -> None:
+    world = World({ANSWER: reads_balance_of(read)}, fork.SPEC)
+    signed = authorization(1, STORER, chain_id=chain_id)
+    found = asked(create_access_list, CallRequest(sender=SENDERS[0], to=ANSWER, authorization_list=(signed,)), world)
+    assert found.access_list == tuple((address, ()) for address in listed)
+
+
+@pytest.mark.parametrize("fork", [osaka, amsterdam], ids=["osaka", "amsterdam"])
+def test_access_list_of_a_delegated_account_has_only_its_slots(fork) -> None:
+    world = World({STORER: GenesisAccount(nonce=1, code=bytes.fromhex("60015f5500"))}, fork.SPEC)
+    request = CallRequest(sender=SENDERS[0], to=SENDERS[1], authorization_list=(authorization(1, STORER),))
+    assert asked(create_access_list, request, world).access_list == ((SENDERS[1], (0,)),)
+
+
+def test_access_list_has_the_coinbase_where_it_is_cold() -> None:
+    world = World({ANSWER: reads_balance_of(COINBASE)}, london.SPEC)
+    assert asked(create_access_list, CallRequest(sender=SENDERS[0], to=ANSWER), world).access_list == ((COINBASE, ()),)
 
 
 def test_access_list_of_a_reverting_call() -> None:
