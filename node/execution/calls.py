@@ -14,6 +14,7 @@ from evmesh.node.evm.machine import BlockTables, FrameResult, Tracer, Transactio
 from evmesh.node.evm.message import BlockEnvironment
 from evmesh.node.evm.outcome import Halt, HaltReason, Outcome, Revert, Success
 from evmesh.node.evm.spec import GAS_PER_BLOB, Spec
+from evmesh.node.evm.tracers.words import failure
 from evmesh.node.execution.context import ExecutionContext
 from evmesh.node.execution.transaction import apply_transaction
 from evmesh.node.execution.validity import (
@@ -51,7 +52,7 @@ class ExecutionHalted(Exception):
     """The call ended with an exceptional halt other than out of gas. The message is geth's."""
 
     def __init__(self, reason: HaltReason, detail: str = "") -> None:
-        super().__init__(f"{reason.value}: {detail}" if detail else reason.value)
+        super().__init__(failure(Halt(reason, detail)))
         self.reason = reason
 
 

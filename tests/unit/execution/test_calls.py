@@ -169,6 +169,16 @@ def test_transaction_gas_cap_bounds_the_estimate() -> None:
         asked(estimate_gas, CallRequest(to=LOOP))
 
 
+@pytest.mark.parametrize(
+    ("code", "message"),
+    [("fe", "invalid opcode: INVALID"), ("50", "stack underflow (0 <=> 1)"), ("5f56", "invalid jump destination")],
+)
+def test_a_failed_estimate_has_the_message_of_a_call(code: str, message: str) -> None:
+    with pytest.raises(ExecutionHalted) as halted:
+        asked(estimate_gas, CallRequest(to=HUNGRY), World({HUNGRY: GenesisAccount(code=bytes.fromhex(code))}))
+    assert str(halted.value) == message
+
+
 # --- access lists ---
 
 
