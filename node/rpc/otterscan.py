@@ -19,8 +19,7 @@ from evmesh.node.rpc.debug import find_transaction, trace_deadline, traced_trans
 from evmesh.node.rpc.errors import invalid_params, refused
 from evmesh.node.rpc.methods import Json, block_method, method
 from evmesh.node.rpc.parameters import Amount, BlockId, Tag, amount_or_tag
-from evmesh.node.rpc.trace import depth_first, sender_and_receiver, trace_block
-from evmesh.node.rpc.trace_parameters import TraceConfig
+from evmesh.node.rpc.trace import CALL_TREE, depth_first, sender_and_receiver, trace_block
 from evmesh.node.state.account import EMPTY_ACCOUNT
 from evmesh.node.state.view import StateView
 from evmesh.node.types.transactions import Transaction
@@ -31,7 +30,6 @@ API_LEVEL: Final = 8
 PAGE_MAX: Final = 100
 BLOCKS_SEARCHED_MAX: Final = 10_000
 _SKIPPED_MAX: Final = 10_000
-_CALLS: Final = TraceConfig("callTracer")
 _OPERATIONS: Final = {"CALL": 0, "SELFDESTRUCT": 1, "CREATE": 2, "CREATE2": 3}
 
 
@@ -54,7 +52,7 @@ def _is_contract(address: Address, view: StateView) -> bool:
 
 
 async def _from_calls(api: Api, transaction_hash: Hash32, shape: Callable[[Json], T]) -> T:
-    return await traced_transaction(api, *find_transaction(api, transaction_hash), _CALLS, shape)
+    return await traced_transaction(api, *find_transaction(api, transaction_hash), CALL_TREE, shape)
 
 
 @method("ots_traceTransaction")
@@ -69,7 +67,7 @@ def _with_depths(tree: Json) -> list[Json]:
             "type": call["type"],
             "depth": len(path),
             "from": call["from"],
-            "to": call.get("to"),
+            "to": call["to"],
             "value": call.get("value"),
             "input": call["input"],
             "output": call.get("output", "0x"),
@@ -89,7 +87,7 @@ def _internal_operations(tree: Json) -> list[Json]:
         {
             "type": _OPERATIONS[call["type"]],
             "from": call["from"],
-            "to": call.get("to"),
+            "to": call["to"],
             "value": call.get("value", "0x0"),
         }
         for call, path in depth_first(tree)

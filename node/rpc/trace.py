@@ -37,10 +37,8 @@ from evmesh.node.rpc.state_diffs import state_diff
 from evmesh.node.rpc.trace_parameters import CallTraceConfig, TraceConfig
 from evmesh.node.types.blocks import Block
 
-_FLAT_CALLS: Final = TraceConfig("callTracer", {"likeOpenEthereum": True})
-_WITH_CHANGES: Final = TraceConfig(
-    "muxTracer", {"callTracer": _FLAT_CALLS.config, "prestateTracer": {"diffMode": True}}
-)
+CALL_TREE: Final = TraceConfig("callTracer", {"likeOpenEthereum": True})
+_WITH_CHANGES: Final = TraceConfig("muxTracer", {"callTracer": CALL_TREE.config, "prestateTracer": {"diffMode": True}})
 _INDEX_BYTES: Final = 8
 """The memory for one index of a call's path."""
 _CREATIONS: Final = ("CREATE", "CREATE2")
@@ -112,7 +110,7 @@ def _flat_call(call: Json, path: list[int]) -> Json:
                 "creationMethod": kind.lower(),
             },
         }
-        result = {"address": call.get("to"), "code": call.get("output", "0x"), "gasUsed": call["gasUsed"]}
+        result = {"address": call["to"], "code": call.get("output", "0x"), "gasUsed": call["gasUsed"]}
     elif kind == "SELFDESTRUCT":
         answer |= {
             "type": "suicide",
@@ -164,7 +162,7 @@ async def trace_transaction(api: Api, transaction_hash: Hash32) -> list[Json] | 
         return None
     block, position = find_transaction(api, transaction_hash)
     return await traced_transaction(
-        api, block, position, _FLAT_CALLS, partial(_of_transaction, Budget(), block, position)
+        api, block, position, CALL_TREE, partial(_of_transaction, Budget(), block, position)
     )
 
 
@@ -176,7 +174,7 @@ async def trace_block(api: Api, number: BlockNumber) -> list[Json] | None:
         return None
     if block.number == api.backend.chain.first_number:
         return []
-    by_transaction = await traced_block(api, block, _FLAT_CALLS, partial(_of_transaction, Budget(), block))
+    by_transaction = await traced_block(api, block, CALL_TREE, partial(_of_transaction, Budget(), block))
     return [call for calls in by_transaction for call in calls]
 
 
@@ -267,7 +265,7 @@ def _is_one(account: str | None, accounts: frozenset[Address]) -> bool:
 
 
 def _tracer_for(kinds: list[str]) -> TraceConfig:
-    return _WITH_CHANGES if "stateDiff" in kinds else _FLAT_CALLS
+    return _WITH_CHANGES if "stateDiff" in kinds else CALL_TREE
 
 
 def _replayed(budget: Budget, kinds: list[str], traced: Json) -> Json:

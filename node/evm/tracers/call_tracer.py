@@ -40,7 +40,7 @@ class CallTracerConfig:
     only_top_call: bool = False
     with_log: bool = False
     like_open_ethereum: bool = False
-    """For trace_*: the outermost call has no intrinsic gas or refund, and a reverted creation keeps its address."""
+    """For trace_* and ots_*: the outermost call has no intrinsic gas or refund; a failed creation has its address."""
 
 
 class CallTracer(TransactionTracer):
@@ -201,7 +201,7 @@ class CallTracer(TransactionTracer):
         if not error:
             return
         call["error"] = error
-        if call["type"].startswith("CREATE") and not (self._config.like_open_ethereum and isinstance(outcome, Revert)):
+        if call["type"].startswith("CREATE") and not self._config.like_open_ethereum:
             del call["to"]
         if isinstance(outcome, Revert) and output:
             reason = revert_reason(output)

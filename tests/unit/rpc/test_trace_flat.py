@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from evmesh.node.evm.addresses import create_address
 from evmesh.node.evm.tracers.transaction_tracer import Budget, TraceAborted
 from evmesh.node.rpc import trace
 from evmesh.node.rpc.trace import flat_calls
@@ -73,6 +74,19 @@ async def test_deeply_nested_calls_are_listed(devnet: Any) -> None:
     assert await devnet.ask("ots_getInternalOperations", sent) == []
     found = await devnet.ask("ots_searchTransactionsBefore", request["to"], 0, 1)
     assert [tx["hash"] for tx in found["txs"]] == [sent]
+
+
+@pytest.mark.parametrize("init", ["fe", "00"], ids=["fails", "succeeds"])
+async def test_otterscan_gets_the_address_of_each_creation(devnet: Any, init: str) -> None:
+    """Otterscan shows nothing if one address is null."""
+    factory = await deployed(devnet, f"60{init}5f5360015f5ff0")
+    sent = await devnet.send(devnet.signed(to=factory, gas_limit=200_000))
+    await devnet.mine()
+    address = "0x" + create_address(factory, 1).hex()
+    assert await devnet.ask("ots_getInternalOperations", sent) == [
+        {"type": 2, "from": "0x" + factory.hex(), "to": address, "value": "0x0"}
+    ]
+    assert (await devnet.ask("ots_traceTransaction", sent))[1]["to"] == address
 
 
 def nested(depth: int, innermost: int = 1) -> dict[str, Any]:
