@@ -269,7 +269,8 @@ class _Simulation:
         nonce = self._journal.nonce(request.sender) if request.nonce is None else request.nonce
         if request.gas_price is None and context.spec.has_base_fee:
             return request.transaction(request.type, context.block.chain_id, nonce, gas).sent_by(request.sender)
-        legacy = replace(request, gas_price=request.fee_cap, access_list=())
+        # as in geth, the block has a legacy transaction, but the call runs with its access list and authorizations
+        legacy = replace(request, gas_price=request.fee_cap)
         raw = rlp.encode((nonce, legacy.fee_cap, gas, request.to or b"", request.value, request.data, 0, 0, 0))
         return legacy.transaction(LEGACY, None, nonce, gas).sent_by(request.sender, raw)
 

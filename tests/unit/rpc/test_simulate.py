@@ -38,6 +38,15 @@ async def test_calls_see_what_earlier_ones_did(devnet: Any, rpc: Any) -> None:
     assert first["logsBloom"] != second["logsBloom"]
 
 
+@pytest.mark.parametrize("fee", ["gasPrice", "maxFeePerGas"])
+async def test_an_access_list_counts_with_each_kind_of_fee(devnet: Any, rpc: Any, fee: str) -> None:
+    listed = [{"address": hexed(STORE), "storageKeys": [WORD + "01"]}]
+    call = {"from": hexed(rpc.SENDER), "to": NOBODY, "gas": hex(30_000), fee: "0x1", "accessList": listed}
+    (block,) = await simulated(devnet, {"calls": [call]}, returnFullTransactions=True)
+    assert int(block["calls"][0]["gasUsed"], 16) == 21_000 + 2_400 + 1_900
+    assert ("accessList" in block["transactions"][0]) is (fee != "gasPrice"), "geth shows a legacy transaction"
+
+
 async def test_nothing_is_kept(devnet: Any) -> None:
     before = devnet.chain.head.hash
     await simulated(devnet, {"calls": [{"to": NOBODY}]})
