@@ -57,10 +57,19 @@ SECONDS_MAX: Final = 10**12
 """anvil reads a larger time as milliseconds, which ganache's users send."""
 
 
+async def _set_field(api: Api, operation: SetBalance | SetNonce | SetCode, is_zero: bool) -> None:
+    """Change an account, but write no zero to one that has only storage: that would remove it (EIP-161)."""
+    api.dev.check()
+    chain = api.backend.chain
+    account = chain.view_at(chain.head).account(operation.address) if is_zero else None
+    if account is None or not account.is_empty:
+        await api.dev.change_state(operation)
+
+
 @cheat("setBalance", "tenderly_setBalance")
 async def set_balance(api: Api, address: Address, balance: Amount) -> None:
     """Set an account's balance in wei."""
-    await api.dev.change_state(SetBalance(address, balance))
+    await _set_field(api, SetBalance(address, balance), is_zero=not balance)
 
 
 @cheat("setNonce", "evm_setAccountNonce")
@@ -68,7 +77,7 @@ async def set_nonce(api: Api, address: Address, nonce: Amount) -> None:
     """Set an account's nonce."""
     if nonce > U64_MAX - 1:
         raise invalid_params("invalid argument 1: a nonce is below 2^64 - 1")
-    await api.dev.change_state(SetNonce(address, nonce))
+    await _set_field(api, SetNonce(address, nonce), is_zero=not nonce)
 
 
 @cheat("setCode")
@@ -76,7 +85,7 @@ async def set_code(api: Api, address: Address, code: bytes) -> None:
     """Set an account's code. Empty code turns a contract into an ordinary account."""
     if len(code) > CODE_BYTES_MAX:
         raise invalid_params(f"invalid argument 1: {len(code)} bytes of code, at most {CODE_BYTES_MAX}")
-    await api.dev.change_state(SetCode(address, code))
+    await _set_field(api, SetCode(address, code), is_zero=not code)
 
 
 @dev_method("anvil_setStorageAt", "hardhat_setStorageAt")

@@ -63,6 +63,14 @@ async def test_the_slots_of_a_contract_can_be_written_before_its_code(dev: Any) 
     assert int(await dev.ask("eth_getStorageAt", OTHER, 3), 16) == 0, "else no contract could be created here again"
 
 
+@pytest.mark.parametrize(("method", "zero"), [("setBalance", "0x0"), ("setNonce", "0x0"), ("setCode", "0x")])
+async def test_slots_that_wait_for_their_code_stay_if_a_field_is_set_to_zero(dev: Any, method: str, zero: str) -> None:
+    await dev.ask("anvil_setStorageAt", OTHER, 3, f"0x{9:064x}")
+    await dev.ask(f"anvil_{method}", OTHER, zero)
+    await dev.ask("anvil_setCode", OTHER, "0x00")
+    assert int(await dev.ask("eth_getStorageAt", OTHER, 3), 16) == 9
+
+
 async def test_more_time_does_not_change_the_timestamp_that_was_set(dev: Any) -> None:
     await dev.ask("evm_setNextBlockTimestamp", 4_000_000_000)
     await dev.ask("evm_increaseTime", 100)
