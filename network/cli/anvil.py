@@ -120,7 +120,9 @@ Examples:
 @click.option("--fork-block-number", type=int, help="The other chain's block (default: latest); -5: five before it.")
 @click.option("--fork-header", multiple=True, metavar="'NAME: VALUE'", help="A header for requests to this URL.")
 @click.option("--retries", "fork_retries", type=int, help="How often a request to it is repeated (default 5).")
-@click.option("--no-storage-caching", is_flag=True, help="Do not keep the other chain's state on disk.")
+@click.option(
+    "--no-storage-caching", "--no-fork-cache", is_flag=True, help="Do not keep the other chain's state on disk."
+)
 @click.version_option(VERSION, "-V", "--version", prog_name="evmesh anvil")
 @_ignored
 @click.option("--preserve-historical-states", is_flag=True, hidden=True)

@@ -367,7 +367,7 @@ def test_the_ways_to_name_a_block_of_another_chain(shell):
     with anvil(shell) as origin:
         origin.call("anvil_mine", 9)
         for words, number in (
-            ((f"{origin.url}@latest", "-f", origin.url), 9),
+            ((f"{origin.url}@latest", "-f", origin.url, "--no-fork-cache"), 9),
             ((origin.url.removeprefix("http://") + "@0", "--no-storage-caching"), 0),
             ((origin.url, "--fork-block-number", -2), 7),
         ):
