@@ -292,6 +292,8 @@ def _show(out: Output, report: Report) -> None:
             f"{report.expensive_blocks} of the blocks, so transactions had to wait. It rises while blocks are more "
             "than half full: lower --rate, or start the network with a higher --gas-limit"
         )
+    if report.unchecked:
+        out.line(f"warning: no node returned the receipts of {report.unchecked} transactions, so more may have failed")
     if report.was_late:
         out.line(
             f"warning: the load generator was late ({_time(report.start_late_ms.p99)} for one in a hundred): "

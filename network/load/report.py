@@ -111,6 +111,8 @@ class Report:
     timeline: tuple[Second, ...] = field(repr=False)
     expensive_blocks: int = 0
     """The number of blocks whose base fee was higher than the load pays."""
+    unchecked: int = 0
+    """The number of transactions in blocks for which no node returned a receipt. ``failed`` does not count them."""
 
     @property
     def refused(self) -> int:
@@ -146,7 +148,12 @@ class _Fate:
 
 
 def make_report(
-    shots: Sequence[Shot], watches: Sequence[ChainWatch], began: float, per_second: float, failed: int | None
+    shots: Sequence[Shot],
+    watches: Sequence[ChainWatch],
+    began: float,
+    per_second: float,
+    failed: int | None,
+    unchecked: int = 0,
 ) -> Report:
     """Make the report from the sent transactions and the chains of the nodes.
 
@@ -186,6 +193,7 @@ def make_report(
         nodes=tuple(_share(index, watch, fates, names, began, last, length) for index, watch in enumerate(watches)),
         timeline=tuple(_timeline(fates, began)),
         expensive_blocks=max((_count_expensive(watch, began, waited_until) for watch in watches), default=0),
+        unchecked=unchecked,
     )
 
 

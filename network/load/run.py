@@ -8,7 +8,7 @@ import time
 from bisect import bisect_right
 from collections.abc import AsyncIterator, Callable, Sequence
 from itertools import accumulate
-from typing import Final
+from typing import Any, Final
 
 from evmesh.network.accounts import Account
 from evmesh.network.load.chain_watch import ChainWatch, SeenBlock
@@ -56,14 +56,14 @@ async def carry_out(
         clients = [LoadClient(session, target) for target in targets]
         watches = [ChainWatch(client) for client in clients]
         generator = Generator(clients, senders, draws, chain_id, pace)
-        failed = None
+        failed, unchecked = None, 0
         try:
             async with _watching(generator, watches):
                 await generator.run(lambda count: report("sent", count), on_begin)
                 await _settle(generator.shots, watches, settle_seconds, report)
-            failed = await _failed(clients, watches, generator.shots)
+            failed, unchecked = await _check_receipts(clients, watches, generator.shots)
         finally:
-            result = make_report(generator.shots, watches, generator.began, pace.per_second, failed)
+            result = make_report(generator.shots, watches, generator.began, pace.per_second, failed, unchecked)
             on_end(result)
         return result
 
@@ -106,21 +106,37 @@ async def _settle(shots: Sequence[Shot], watches: Sequence[ChainWatch], seconds:
         await asyncio.sleep(LOOK_SECONDS)
 
 
-async def _failed(clients: Sequence[LoadClient], watches: Sequence[ChainWatch], shots: Sequence[Shot]) -> int:
-    """The number of transactions with a failed receipt."""
-    names = {shot.hash for shot in shots}
-    client, watch = max(zip(clients, watches, strict=True), key=lambda pair: len(pair[1].included))
-    blocks = [block for block in watch.blocks.values() if not names.isdisjoint(block.transactions)]
-    count = done = 0
+async def _check_receipts(
+    clients: Sequence[LoadClient], watches: Sequence[ChainWatch], shots: Sequence[Shot]
+) -> tuple[int, int]:
+    """Of the transactions in blocks: how many have failed, and for how many no node has returned a receipt."""
+    unread = {shot.hash for shot in shots}
+    included: set[str] = set()
+    failed = 0
+    for client, watch in sorted(zip(clients, watches, strict=True), key=lambda pair: -len(pair[1].included)):
+        blocks = [block for block in watch.blocks.values() if not unread.isdisjoint(block.transactions)]
+        included.update(*(block.transactions for block in blocks))
+        async for receipt in _receipts(client, blocks):
+            if receipt["transactionHash"] in unread:
+                unread.remove(receipt["transactionHash"])
+                failed += receipt["status"] != "0x1"
+    return failed, len(unread & included)
+
+
+async def _receipts(client: LoadClient, blocks: Sequence[SeenBlock]) -> AsyncIterator[dict[str, Any]]:
+    """The receipts of the blocks, as far as the node returns them."""
+    done = 0
     while batch := _batch_of(blocks[done : done + BATCH_CALLS]):
         try:
             answers = await client.call_each("eth_getBlockReceipts", [[hex(block.number)] for block in batch])
-        except (Unreachable, Refused):
+        except Unreachable:
+            return
+        except Refused:
             answers = [None]
-        receipts = (receipt for answer in answers for receipt in answer or ())
-        count += sum(receipt["transactionHash"] in names and receipt["status"] != "0x1" for receipt in receipts)
+        for answer in answers:
+            for receipt in answer or ():
+                yield receipt
         done += len(answers)
-    return count
 
 
 def _batch_of(blocks: Sequence[SeenBlock]) -> Sequence[SeenBlock]:

@@ -363,8 +363,28 @@ async def test_the_receipts_of_small_blocks_are_read_with_few_requests(each, blo
         watch = ChainWatch(client)
         watch.blocks = {number: seen(number, 0.0, hex(number), *["other"] * (each - 1)) for number in range(100)}
         shots = [Shot(number, "transfers", 0, 0, 0.0, number, hex(number)) for number in range(100)]
-        assert await run._failed([client], [watch], shots) == 50
+        assert await run._check_receipts([client], [watch], shots) == (50, 0)
     assert node.requests == requests
+
+
+@pytest.mark.parametrize(("second_has", "counts"), [({"0x0", "0x1", "0x2"}, (3, 0)), ({"0x0", "0x1"}, (2, 1))])
+async def test_receipts_that_one_node_does_not_give_are_read_from_another(second_has, counts):
+    def node_with(blocks):
+        async def answer(method, params):
+            return [{"transactionHash": params[0], "status": "0x0"}] if params[0] in blocks else Exception("pruned")
+
+        return StandIn(answer).serve()
+
+    async def unavailable(method, params):
+        raise web.HTTPServiceUnavailable
+
+    async with StandIn(unavailable).serve() as dead, node_with({"0x0"}) as first, node_with(second_has) as second:
+        clients = [dead, first, second]
+        watches = [ChainWatch(client) for client in clients]
+        for watch in watches:
+            watch.blocks = {number: seen(number, 0.0, hex(number)) for number in range(3)}
+        shots = [Shot(number, "transfers", 0, 0, 0.0, number, hex(number)) for number in range(4)]
+        assert await run._check_receipts(clients, watches, shots) == counts
 
 
 async def test_waiting_for_finality_does_not_look_again_at_final_transactions(monkeypatch):
