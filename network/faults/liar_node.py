@@ -21,6 +21,7 @@ from evmesh.node.consensus.bft.messages import ChainDomain
 from evmesh.node.consensus.engine import Engine
 from evmesh.node.consensus.signer import Secp256k1Key
 from evmesh.node.keys import read_key
+from evmesh.node.runtime.platform import processes
 from evmesh.node.runtime.runtime import system_runtime
 
 
@@ -46,4 +47,5 @@ def run(config_path: Path, kind: str, amount: float = 1.0) -> int:
 
 
 if __name__ == "__main__":
+    processes.take_name(f"evmesh {Path(sys.argv[1]).parent.name}")
     sys.exit(run(Path(sys.argv[1]), sys.argv[2], float(sys.argv[3]) if len(sys.argv) > 3 else 1.0))

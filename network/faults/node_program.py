@@ -15,6 +15,7 @@ from evmesh.network.faults.kinds import BUG_FILE, bug_of
 from evmesh.network.faults.steered_clock import CLOCK_FILE, SteeredClock
 from evmesh.network.say import say
 from evmesh.node.__main__ import run as run_node
+from evmesh.node.runtime.platform import processes
 from evmesh.node.runtime.runtime import system_runtime
 
 
@@ -31,4 +32,5 @@ def run(config_path: Path) -> int:
 
 
 if __name__ == "__main__":
+    processes.take_name(f"evmesh {Path(sys.argv[1]).parent.name}")
     sys.exit(run(Path(sys.argv[1])))

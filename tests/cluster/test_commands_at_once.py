@@ -7,6 +7,7 @@ import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import closing
+from pathlib import Path
 
 import pytest
 
@@ -19,6 +20,7 @@ from evmesh.network.failures import EXIT_TIMEOUT, Failure, TimedOut
 from evmesh.network.page.calls import Calls
 from evmesh.network.page.explorer import Explorer
 from evmesh.network.patience import patient
+from tests.platforms import needs_linux
 
 ADD_CONTRACTS = """
 import sys
@@ -195,3 +197,9 @@ def test_a_node_that_is_being_restarted_can_be_made_to_lie(stopped, monkeypatch)
 def test_restarts_of_a_running_node_all_succeed(own_cluster):
     restarted = at_once(own_cluster, *[("restart", "n3", "--no-wait")] * 3)
     assert len({one["pid"] for one in restarted}) == 3
+
+
+@needs_linux
+def test_a_restarted_node_has_its_name_in_top(own_cluster):
+    (restarted,) = at_once(own_cluster, ("restart", "n3"))
+    assert Path(f"/proc/{restarted['pid']}/comm").read_text() == "evmesh n3\n"
