@@ -43,7 +43,7 @@ from evmesh.node.execution.header import GAS_LIMIT_MAX, GAS_LIMIT_MIN, next_slot
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.bounded_cache import BoundedCache
 from evmesh.node.primitives.frozen import frozen
-from evmesh.node.primitives.scalars import Address, Hash32
+from evmesh.node.primitives.scalars import Hash32
 from evmesh.node.runtime.runtime import Runtime
 from evmesh.node.state.view import EmptyView, StateView
 from evmesh.node.storage import schema
@@ -270,12 +270,10 @@ class Ledger:
             fill_until_ms = max(deadline_ms, now_ms + (USER_BLOCK_ALONE_MS if alone else USER_BLOCK_MS))
         blocks: list[Block] = []
         for index in range(order.blocks):
-            randao = settings.prev_randao
-            coinbase = settings.coinbase
             chosen = PayloadAttributes(
                 timestamp=next_timestamp(parent, settings, clock, order.step if index else 0),
-                prev_randao=keccak256(attributes.prev_randao + bytes((index,))) if randao is None else _word(randao),
-                coinbase=attributes.coinbase if coinbase is None else Address(_word(coinbase)[12:]),
+                prev_randao=settings.prev_randao_or(keccak256(attributes.prev_randao + bytes((index,)))),
+                coinbase=settings.coinbase_or(attributes.coinbase),
                 parent_beacon_block_root=parent.hash,
                 extra_data=attributes.extra_data,
                 gas_limit_target=settings.gas_limit or parent.gas_limit,
@@ -477,7 +475,3 @@ def _read(raw: bytes) -> tuple[Block, bytes, Position]:
         return decode_block(block), seal, decode_position(position)
     except ValueError as error:
         raise CorruptDatabase(f"a decision is unreadable: {error}") from error
-
-
-def _word(value: int) -> Hash32:
-    return Hash32(value.to_bytes(32, "big"))

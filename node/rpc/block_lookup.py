@@ -176,12 +176,12 @@ class BlockLookup:
         return pending.block.header if pending is not None else self._empty_header()
 
     def _empty_header(self) -> Header:
-        head = self._chain.head
+        head, settings = self._chain.head, self._pending.settings
         timestamp = self._chain.next_timestamp(head)
         spec = self._chain.next_spec(head, timestamp)
         return Header(
             parent_hash=head.hash,
-            coinbase=ZERO_ADDRESS,
+            coinbase=settings.coinbase_or(ZERO_ADDRESS),
             state_root=head.state_root,
             transactions_root=EMPTY_TRIE_ROOT,
             receipts_root=EMPTY_TRIE_ROOT,
@@ -190,7 +190,7 @@ class BlockLookup:
             gas_limit=self._chain.ground(head).fields.gas_limit or head.gas_limit,
             gas_used=0,
             timestamp=timestamp,
-            prev_randao=head.prev_randao,
+            prev_randao=settings.prev_randao_or(head.prev_randao),
             **spec.later_fields(
                 base_fee_per_gas=self._chain.prices_after(head, timestamp)[0] if spec.has_base_fee else None,
                 excess_blob_gas=excess_blob_gas(head, spec) if spec.blobs is not None else None,

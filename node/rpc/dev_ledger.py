@@ -15,7 +15,7 @@ from evmesh.node.chain.carry_out import TIME_JUMP_MAX
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.feed import NewHead, News
 from evmesh.node.chain.ledger import Ledger
-from evmesh.node.primitives.scalars import Address, Hash32, word_to_address
+from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.rpc.dev_console import NAME
 from evmesh.node.rpc.dev_transactions import INCLUDED_WITHIN_MS, DevTransactions
 from evmesh.node.rpc.errors import invalid_params, refused
@@ -105,8 +105,8 @@ class LedgerDesk(DevTransactions):
             raise refused("too far ahead: blocks must be less than 2^40 seconds apart")
         ahead = self._chain.ahead
         if ahead is not None and blocks and self._pool:
-            head, chosen = self._chain.head, self.settings().coinbase
-            coinbase = head.coinbase if chosen is None else word_to_address(chosen)
+            head = self._chain.head
+            coinbase = self.settings().coinbase_or(head.coinbase)
             await ahead.prepare_block(list(self._pool.candidates()), self._chain.view_at(head), coinbase, STATE_WAIT_MS)
         alone = self._chain.genesis.consensus.facts.alone
         # a single node needs them in the order only to make its proposer wait for another chain's state

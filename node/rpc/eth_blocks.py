@@ -39,8 +39,8 @@ def block_number(api: Api) -> str:
 
 @method("eth_coinbase")
 def coinbase(api: Api) -> str:
-    """The fee recipient of the head block. All nodes return the same address."""
-    return to_data(api.backend.chain.head.coinbase)
+    """The fee recipient of the head block, or that of anvil_setCoinbase. All nodes return the same address."""
+    return to_data(api.pending.settings.coinbase_or(api.backend.chain.head.coinbase))
 
 
 @method("eth_syncing")

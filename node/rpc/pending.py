@@ -27,6 +27,7 @@ from evmesh.node.state.pinned import NotHere
 from evmesh.node.state.view import StateView
 from evmesh.node.txpool.pool import TxPool
 from evmesh.node.types.blocks import Block, Header
+from evmesh.node.types.decisions import Settings
 from evmesh.node.types.invalid import InvalidBlock
 from evmesh.node.types.transactions import Transaction
 
@@ -39,6 +40,7 @@ SHARE: Final = 5
 """Building may use one fifth of the time. Unused time is saved, up to CREDIT_MS_MAX."""
 _PENDING: Final = Tag.PENDING
 """Every request looks for it, and Python 3.11 is slow at reading the members of an enum."""
+_NO_SETTINGS: Final = Settings()
 
 
 @frozen
@@ -76,6 +78,11 @@ class PendingBlocks:
         """The last pending block if its parent is still the head, else None."""
         last = self._last
         return last if last is not None and last.parent_hash == self._chain.head.hash else None
+
+    @property
+    def settings(self) -> Settings:
+        """What users have set for the next block. Only a chain with blocks on demand has such settings."""
+        return _NO_SETTINGS if self._ledger is None else self._ledger.position.settings
 
     def prepare(self, arguments: list[Any]) -> Awaitable[None] | None:
         """Called with a method's arguments. If one is "pending" and the block is outdated, returns its rebuilding."""
@@ -120,8 +127,8 @@ class PendingBlocks:
         ahead, ledger, deadline = self._chain.ahead, self._ledger, Deadline(self._clock, STATE_WAIT_MS)
         if ahead is not None and ledger is not None and not ledger.position.settings.automine:
             # users who make blocks by hand estimate a transaction on the effects of those that they have just sent
-            view = self._chain.view_at(self._chain.head)
-            await ahead.prepare_block(list(self._pool.candidates()), view, ZERO_ADDRESS, deadline.left_ms)
+            view, coinbase = self._chain.view_at(self._chain.head), self.settings.coinbase_or(ZERO_ADDRESS)
+            await ahead.prepare_block(list(self._pool.candidates()), view, coinbase, deadline.left_ms)
         head, revision = self._chain.head, self._revision()
         candidates = [tx for tx in self._pool.candidates() if not self._chain.is_left_out(tx)]
         while True:
@@ -160,13 +167,13 @@ class PendingBlocks:
             self._credit_ms -= self._clock.monotonic_ms() - began_ms
 
     def _build(self, head: Header, revision: int, candidates: Iterable[Transaction]) -> PendingBlock | None:
-        chain, clock = self._chain, self._clock
+        chain, clock, settings = self._chain, self._clock, self.settings
         timestamp = chain.next_timestamp(head)
         deadline_ms = clock.monotonic_ms() + BUILD_MS_MAX
         attributes = PayloadAttributes(
             timestamp=timestamp,
-            prev_randao=head.prev_randao,
-            coinbase=ZERO_ADDRESS,
+            prev_randao=settings.prev_randao_or(head.prev_randao),
+            coinbase=settings.coinbase_or(ZERO_ADDRESS),
             parent_beacon_block_root=head.hash,
             gas_limit_target=head.gas_limit,
         )

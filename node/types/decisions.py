@@ -15,7 +15,7 @@ from typing import Final, TypeAlias
 
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.frozen import frozen, remember
-from evmesh.node.primitives.scalars import Address, Hash32
+from evmesh.node.primitives.scalars import Address, Hash32, word_to_address
 from evmesh.node.types.blocks import Block, decode_block
 from evmesh.node.types.invalid import InvalidBlock, InvalidTransaction
 from evmesh.node.types.operations import ORDERS, MalformedOperations, Operation, decode_operations, encode_operations
@@ -61,6 +61,14 @@ class Settings:
     """The number of snapshots so far."""
     _raw: bytes | None = field(default=None, init=False, repr=False, compare=False)
     """The encoding: most decisions change no setting."""
+
+    def coinbase_or(self, default: Address) -> Address:
+        """The coinbase of the next block."""
+        return default if self.coinbase is None else word_to_address(self.coinbase)
+
+    def prev_randao_or(self, default: Hash32) -> Hash32:
+        """prevRandao of the next block."""
+        return default if self.prev_randao is None else Hash32(self.prev_randao.to_bytes(32, "big"))
 
     def encode(self) -> bytes:
         """RLP of a list for each setting, which is empty if it is not set."""

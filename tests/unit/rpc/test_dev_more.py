@@ -185,3 +185,21 @@ async def test_the_limit_of_a_dump_is_for_its_unpacked_size(dev: Any, monkeypatc
     fits, too_long = ("0x" + gzip.compress(b'{"accounts": {}}'.ljust(size)).hex() for size in (1000, 1001))
     assert await dev.ask("anvil_loadState", fits)
     assert "larger than 1000 bytes" in (await dev.error("anvil_loadState", too_long))["message"]
+
+
+@pytest.mark.parametrize("waiting", [False, True], ids=["empty", "with a transaction"])
+async def test_the_pending_block_has_the_coinbase_and_randao_that_were_set(dev: Any, rpc: Any, waiting: bool) -> None:
+    """Gas is estimated on it."""
+    await dev.ask("anvil_setCode", OTHER, "0x415f524460205260405ff3")  # returns COINBASE and PREVRANDAO
+    await dev.ask("evm_setAutomine", False)
+    if waiting:
+        await dev.ask("eth_sendTransaction", {"from": "0x" + rpc.SENDER.hex(), "to": SOMEBODY})
+        assert len((await dev.ask("eth_getBlockByNumber", "pending"))["transactions"]) == 1
+    await dev.ask("anvil_setCoinbase", SOMEBODY)
+    await dev.ask("hardhat_setPrevRandao", 5)
+    assert await dev.ask("eth_call", {"to": OTHER}, "pending") == f"0x{SOMEBODY[2:]:0>64}{5:064x}"
+
+
+async def test_eth_coinbase_is_the_one_that_was_set(dev: Any) -> None:
+    await dev.ask("anvil_setCoinbase", SOMEBODY)
+    assert await dev.ask("eth_coinbase") == SOMEBODY
