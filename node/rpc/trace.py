@@ -193,11 +193,17 @@ class TraceFilter:
     receivers: frozenset[Address] = frozenset()
     after: int = 0
     most: int = TRACES_MAX
+    needs_both: bool = False
+    """Whether a call must match both lists. Otherwise one is enough."""
 
 
 def trace_filter_object(value: object) -> TraceFilter:
-    """``{fromBlock, toBlock, fromAddress, toAddress, after, count}``, all optional. Raises ParameterError."""
+    """``{fromBlock, toBlock, fromAddress, toAddress, mode, after, count}``, all optional. Raises ParameterError."""
     given = {name: item for name, item in fields(value, "filter").items() if item is not None}
+
+    mode = given.get("mode", "union")
+    if mode not in ("union", "intersection"):
+        raise ParameterError('mode: expected "union" or "intersection"')
 
     def accounts(name: str) -> frozenset[Address]:
         return frozenset(address(item) for item in items(given.get(name, []), name, 1_024))
@@ -209,6 +215,7 @@ def trace_filter_object(value: object) -> TraceFilter:
         accounts("toAddress"),
         count(given.get("after", 0)),
         min(count(given.get("count", TRACES_MAX)), TRACES_MAX),
+        needs_both=mode == "intersection",
     )
 
 
@@ -228,7 +235,7 @@ TraceKinds: TypeAlias = Annotated[list[str], trace_kinds]
 
 @method("trace_filter")
 async def trace_filter(api: Api, wanted: Annotated[TraceFilter, trace_filter_object]) -> list[Json]:
-    """The calls in a range of blocks that match ``fromAddress`` or ``toAddress`` (both are lists)."""
+    """The calls in a block range that match ``fromAddress`` or ``toAddress``; both with ``mode`` "intersection"."""
     chain = api.backend.chain
     first = max(api.blocks.number(wanted.first), chain.first_number)
     last = min(api.blocks.number(wanted.last), chain.head.number)
@@ -254,10 +261,9 @@ async def trace_filter(api: Api, wanted: Annotated[TraceFilter, trace_filter_obj
 
 
 def _fits(wanted: TraceFilter, trace: Json) -> bool:
-    if not wanted.senders and not wanted.receivers:
-        return True
-    sender, receiver = sender_and_receiver(trace)
-    return _is_one(sender, wanted.senders) or _is_one(receiver, wanted.receivers)
+    pairs = zip(sender_and_receiver(trace), (wanted.senders, wanted.receivers), strict=True)
+    matches = [_is_one(account, accounts) for account, accounts in pairs if accounts]
+    return all(matches) or (any(matches) and not wanted.needs_both)
 
 
 def _is_one(account: str | None, accounts: frozenset[Address]) -> bool:

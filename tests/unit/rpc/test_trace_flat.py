@@ -10,6 +10,7 @@ import pytest
 from evmesh.node.evm.addresses import create_address
 from evmesh.node.evm.tracers.transaction_tracer import Budget, TraceAborted
 from evmesh.node.rpc import trace
+from evmesh.node.rpc.parameters import ParameterError
 from evmesh.node.rpc.trace import flat_calls
 
 # calls the address in its data with a gas of 50,000, then destroys itself in favour of the caller
@@ -87,6 +88,22 @@ async def test_otterscan_gets_the_address_of_each_creation(devnet: Any, init: st
         {"type": 2, "from": "0x" + factory.hex(), "to": address, "value": "0x0"}
     ]
     assert (await devnet.ask("ots_traceTransaction", sent))[1]["to"] == address
+
+
+async def test_a_filter_asks_for_sender_or_receiver_or_for_both(devnet: Any, rpc: Any) -> None:
+    one, other = b"\x71" * 20, b"\x72" * 20
+    sent = [await devnet.send(devnet.signed(to=receiver)) for receiver in (one, other)]
+    await devnet.mine()
+    sender, receiver = {"fromAddress": ["0x" + rpc.SENDER.hex()]}, {"toAddress": ["0x" + other.hex()]}
+
+    async def found(wanted: dict[str, Any]) -> list[str]:
+        return [call["transactionHash"] for call in await devnet.ask("trace_filter", wanted)]
+
+    assert await found(sender | receiver) == await found(sender | receiver | {"mode": "union"}) == sent
+    assert await found(sender | receiver | {"mode": "intersection"}) == sent[1:]
+    assert await found(receiver | {"mode": "intersection"}) == sent[1:]
+    with pytest.raises(ParameterError, match='expected "union" or "intersection"'):
+        trace.trace_filter_object({"mode": "both"})
 
 
 def nested(depth: int, innermost: int = 1) -> dict[str, Any]:
