@@ -251,6 +251,12 @@ async def devnet() -> AsyncIterator[Devnet]:
 
 
 @pytest.fixture
+def chain_config() -> dict[str, Any]:
+    """More settings for the genesis file of the fixture ``dev``. A test sets them as a parameter."""
+    return {}
+
+
+@pytest.fixture
 def rpc() -> Any:
     """This file's constants, for test modules (which cannot import it by name)."""
     import sys

@@ -37,10 +37,11 @@ EMITS = "0x60006000a000"
 
 
 @pytest.fixture
-async def dev(rpc: Any, request: pytest.FixtureRequest) -> AsyncIterator[Any]:
+async def dev(rpc: Any, chain_config: dict[str, Any], request: pytest.FixtureRequest) -> AsyncIterator[Any]:
     """A test can give the number of the genesis block as an indirect parameter."""
     rules = {"engine": "instant", "dev": True, "mining": "demand"}
-    made = rpc.make_devnet(dev_keys={rpc.SENDER: rpc.KEY}, evmesh=rules, number=hex(getattr(request, "param", 0)))
+    number = hex(getattr(request, "param", 0))
+    made = rpc.make_devnet(dev_keys={rpc.SENDER: rpc.KEY}, evmesh=rules, number=number, **chain_config)
     chain, pool, runtime = made.chain, made.pool, made.backend.runtime
     ledger = Ledger(chain, runtime)
     driver = instant_driver(ledger, pool, runtime, made.backend.log)
