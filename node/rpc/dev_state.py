@@ -12,10 +12,10 @@ from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.hexadecimal import to_quantity
 from evmesh.node.primitives.scalars import U64_MAX, U256_MAX, Address
 from evmesh.node.rpc.api import Api
-from evmesh.node.rpc.errors import invalid_params
+from evmesh.node.rpc.errors import invalid_params, refused
 from evmesh.node.rpc.methods import cheat, dev_method
 from evmesh.node.rpc.parameters import Amount, StorageKey, amount, fields, storage_key
-from evmesh.node.state.account import EMPTY_ACCOUNT
+from evmesh.node.state.account import EMPTY_ACCOUNT, Account
 from evmesh.node.types.operations import (
     CODE_BYTES_MAX,
     SetBalance,
@@ -57,11 +57,15 @@ SECONDS_MAX: Final = 10**12
 """anvil reads a larger time as milliseconds, which ganache's users send."""
 
 
+def _account_at_head(api: Api, address: Address) -> Account | None:
+    chain = api.backend.chain
+    return chain.view_at(chain.head).account(address)
+
+
 async def _set_field(api: Api, operation: SetBalance | SetNonce | SetCode, is_zero: bool) -> None:
     """Change an account, but write no zero to one that has only storage: that would remove it (EIP-161)."""
     api.dev.check()
-    chain = api.backend.chain
-    account = chain.view_at(chain.head).account(operation.address) if is_zero else None
+    account = _account_at_head(api, operation.address) if is_zero else None
     if account is None or not account.is_empty:
         await api.dev.change_state(operation)
 
@@ -94,15 +98,16 @@ async def set_storage_at(api: Api, address: Address, key: Annotated[StorageKey, 
     if len(value) != 32:
         raise invalid_params(f"invalid argument 2: a slot's value has 32 bytes, not {len(value)}")
     await api.dev.change_state(SetStorage(address, key.slot, int.from_bytes(value, "big")))
+    if api.backend.ledger is None and any(value) and _account_at_head(api, address) is None:
+        raise refused("the account is empty, so the block has removed it with this slot (EIP-161): set its code first")
     return True
 
 
 @cheat("addBalance", "tenderly_addBalance")
 async def add_balance(api: Api, address: Address, wei: Amount) -> None:
     """Add wei to an account's balance at the head."""
-    chain = api.backend.chain
     async with api.dev.adding:
-        balance = (chain.view_at(chain.head).account(address) or EMPTY_ACCOUNT).balance + wei
+        balance = (_account_at_head(api, address) or EMPTY_ACCOUNT).balance + wei
         if balance > U256_MAX:
             raise invalid_params("invalid argument 1: the balance would be above 2^256 - 1")
         await api.dev.change_state(SetBalance(address, balance))

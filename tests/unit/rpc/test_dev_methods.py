@@ -51,6 +51,12 @@ async def test_each_cheat_writes_what_it_says(dev: Any) -> None:
     assert len(traced) == 1
 
 
+async def test_storage_that_an_empty_account_cannot_keep_is_an_error(dev: Any) -> None:
+    assert await ordered(dev, "anvil_setStorageAt", SOMEBODY, "0x0", f"0x{0:064x}") is True
+    with pytest.raises(AssertionError, match="set its code first"):
+        await ordered(dev, "anvil_setStorageAt", SOMEBODY, "0x0", f"0x{7:064x}")
+
+
 async def test_the_state_goes_back_to_a_mark_and_the_heights_go_on(dev: Any, rpc: Any) -> None:
     await ordered(dev, "anvil_setBalance", SOMEBODY, "0x64")
     root = (await dev.ask("eth_getBlockByNumber", "latest", False))["stateRoot"]
