@@ -426,8 +426,8 @@ class _FrameByFrame:
 def create_access_list(request: CallRequest, setup: CallSetup) -> AccessListResult:
     """The access list (EIP-2930) with all accounts and slots that the call accesses. Raises InvalidTransaction.
 
-    An account is listed only for its slots if the call creates it, or if it is warm before code runs: the sender, the
-    target, a precompile, an authority (EIP-7702), and from Shanghai on the coinbase.
+    Some accounts are warm anyway: the sender, the target, precompiles, authorities (EIP-7702), new contracts, and from
+    Shanghai on the coinbase. They are only listed if the call accesses their slots.
     """
     entries = request.access_list
     for _ in range(ACCESS_LIST_ROUNDS_MAX):

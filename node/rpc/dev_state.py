@@ -63,7 +63,7 @@ def _account_at_head(api: Api, address: Address) -> Account | None:
 
 
 async def _set_field(api: Api, operation: SetBalance | SetNonce | SetCode, is_zero: bool) -> None:
-    """Change an account, but write no zero to one that has only storage: that would remove it (EIP-161)."""
+    """Change an account. Skips a zero for an account that has only storage: the write would remove it (EIP-161)."""
     api.dev.check()
     account = _account_at_head(api, operation.address) if is_zero else None
     if account is None or not account.is_empty:
