@@ -109,18 +109,16 @@ async def _settle(shots: Sequence[Shot], watches: Sequence[ChainWatch], seconds:
 async def _check_receipts(
     clients: Sequence[LoadClient], watches: Sequence[ChainWatch], shots: Sequence[Shot]
 ) -> tuple[int, int]:
-    """Of the transactions in blocks: how many have failed, and for how many no node has returned a receipt."""
-    unread = {shot.hash for shot in shots}
-    included: set[str] = set()
+    """Count the transactions in blocks that have failed, and those for which no node returns a receipt."""
+    unread = {shot.hash for shot in shots if any(shot.hash in watch.included for watch in watches)}
     failed = 0
     for client, watch in sorted(zip(clients, watches, strict=True), key=lambda pair: -len(pair[1].included)):
         blocks = [block for block in watch.blocks.values() if not unread.isdisjoint(block.transactions)]
-        included.update(*(block.transactions for block in blocks))
         async for receipt in _receipts(client, blocks):
             if receipt["transactionHash"] in unread:
                 unread.remove(receipt["transactionHash"])
                 failed += receipt["status"] != "0x1"
-    return failed, len(unread & included)
+    return failed, len(unread)
 
 
 async def _receipts(client: LoadClient, blocks: Sequence[SeenBlock]) -> AsyncIterator[dict[str, Any]]:

@@ -63,7 +63,10 @@ def _account_at_head(api: Api, address: Address) -> Account | None:
 
 
 async def _set_field(api: Api, operation: SetBalance | SetNonce | SetCode, is_zero: bool) -> None:
-    """Change an account. Skips a zero for an account that has only storage: the write would remove it (EIP-161)."""
+    """Set an account's balance, nonce or code.
+
+    An account that has only storage is empty (EIP-161). Writing a zero to it would remove it, so that write is skipped.
+    """
     api.dev.check()
     account = _account_at_head(api, operation.address) if is_zero else None
     if account is None or not account.is_empty:

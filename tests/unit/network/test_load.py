@@ -358,7 +358,8 @@ async def test_the_receipts_of_small_blocks_are_read_with_few_requests(each, blo
     node = StandIn(answer)
     async with node.serve() as client:
         watch = ChainWatch(client)
-        watch.blocks = {number: seen(number, 0.0, hex(number), *["other"] * (each - 1)) for number in range(100)}
+        for number in range(100):
+            watch._take(seen(number, 0.0, hex(number), *["other"] * (each - 1)))
         shots = [Shot(number, "transfers", 0, 0, 0.0, number, hex(number)) for number in range(100)]
         assert await run._check_receipts([client], [watch], shots) == (50, 0)
     assert node.requests == requests
@@ -379,7 +380,8 @@ async def test_receipts_that_one_node_does_not_give_are_read_from_another(second
         clients = [dead, first, second]
         watches = [ChainWatch(client) for client in clients]
         for watch in watches:
-            watch.blocks = {number: seen(number, 0.0, hex(number)) for number in range(3)}
+            for number in range(3):
+                watch._take(seen(number, 0.0, hex(number)))
         shots = [Shot(number, "transfers", 0, 0, 0.0, number, hex(number)) for number in range(4)]
         assert await run._check_receipts(clients, watches, shots) == counts
 

@@ -1,4 +1,4 @@
-"""On random programs, the methods that run a transaction without a block agree with the block that then has it."""
+"""On random programs, calls, estimates, simulations, pending blocks and mined blocks agree with each other."""
 
 import random
 
@@ -19,7 +19,7 @@ pytestmark = pytest.mark.parametrize(
 
 
 async def requests(dev, fork):
-    """For each seed, set up its accounts and give a random call. The chain then returns to its start."""
+    """For each seed, set up its accounts and yield a random call. Afterwards revert the chain."""
     await dev.ask("evm_setAutomine", False)
     await dev.ask("anvil_autoImpersonateAccount", True)
     for seed in SEEDS:
@@ -56,10 +56,8 @@ async def test_the_pending_block_and_a_simulation_have_the_result_of_the_block(d
         wanted = {"validation": True, "blockStateCalls": [{"blockOverrides": overrides, "calls": [request]}]}
         (simulated,) = await dev.ask("eth_simulateV1", wanted)
         await dev.ask("evm_mine")
-        block, receipt = (
-            await dev.ask("eth_getBlockByNumber", "latest"),
-            await dev.ask("eth_getTransactionReceipt", sent),
-        )
+        block = await dev.ask("eth_getBlockByNumber", "latest")
+        receipt = await dev.ask("eth_getTransactionReceipt", sent)
         assert result_of(simulated["calls"][0]) == result_of(receipt), seed
         assert pending["gasUsed"] == simulated["gasUsed"] == block["gasUsed"], seed
 
