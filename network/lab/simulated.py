@@ -11,8 +11,6 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final, TypeVar
 
-import orjson
-
 from evmesh.network.client import Ask, NodeClient, NodeUnreachable, ask_in_turn
 from evmesh.network.cluster.fault_board import ActiveFault, Board
 from evmesh.network.cluster.reports import Reports, heard
@@ -29,8 +27,6 @@ from evmesh.network.simulator.clocks import SkewedClock
 from evmesh.network.simulator.level2 import FaultDriver, blueprint_simulation
 from evmesh.network.simulator.scenario import Scenario
 from evmesh.network.simulator.simulation import Simulation
-from evmesh.node.rpc.errors import RpcError as RefusedRequest
-from evmesh.node.rpc.eth_transactions import decode_transaction
 from evmesh.node.types.engines import ENGINES
 
 T = TypeVar("T")
@@ -41,7 +37,6 @@ STEP_MS: Final = 50
 CONNECT_MS: Final = 10_000
 REQUEST_MS: Final = 20
 """The virtual time of a request, so that time passes for code that polls, as web3.py does for a receipt."""
-SENDING: Final = ("eth_sendRawTransaction", "eth_sendRawTransactionSync")
 FORK_SETTINGS: Final = ("fork_url", "fork_block_number", "fork_header", "fork_retries", "fork_rate", "fork_cache")
 SETTINGS: Final = (
     *("nodes", "consensus", "block_time", "slots_per_epoch", "hardfork", "dev", "mining"),
@@ -115,21 +110,11 @@ class SimulatedNet(Net):
             raise NodeUnreachable(f"{name} does not answer", self[name].client.hint)
         if body is None:
             return 200, b"ok"
-        self._note_sent(body)
         self.sleep(REQUEST_MS / 1000)
         node = self.simulation.nodes.get(name)
         if node is None:
             raise NodeUnreachable(f"{name} ended just now", "restart() starts it again")
         return 200, self._judged(lambda: self.simulation.world.run(node.rpc.dispatcher.call(body), on=name))
-
-    def _note_sent(self, body: bytes) -> None:
-        """Record sent transactions, because ``Judge`` rejects blocks with unknown ones."""
-        document = orjson.loads(body)
-        for request in document if isinstance(document, list) else [document]:
-            if request["method"] in SENDING and request["params"]:
-                with suppress(ValueError, RefusedRequest):  # the node will report the error
-                    sent, _ = decode_transaction(bytes.fromhex(str(request["params"][0]).removeprefix("0x")))
-                    self.simulation.sent[sent.hash] = sent
 
     def _wait(self, condition: Callable[[], bool], seconds: float, what: str) -> None:
         deadline = self.now_ms + round(1000 * seconds)

@@ -93,12 +93,12 @@ class Simulation:
         self._log_to = log_to or (lambda line: None)
         self._tasks: dict[asyncio.Task[Any], None] = {}
         self.nodes: dict[str, Node] = {}
-        self.sent: dict[bytes, Transaction] = {}
+        self._sent: set[bytes] = set()
         self.refused: list[str] = []
         self.wrap_engine: Callable[[str, Engine], Engine] = lambda name, engine: engine
         """Wraps a node's engine, from its next start on."""
         genesis, state = self.blueprint.genesis, self.blueprint.state
-        self.judge = Judge(genesis.block().hash, self.sent, first=genesis.number)
+        self.judge = Judge(genesis.block().hash, self._sent, genesis.consensus.dev, first=genesis.number)
         self.remote = None if state is None else SimulatedRemote(state, self.world)
         """Fetches the state of another chain, if the network starts from it."""
         self._touched: dict[Address, None] = dict.fromkeys(genesis.alloc)
@@ -174,6 +174,7 @@ class Simulation:
                 )
                 self._report_start(name, node)
                 node.chain.feed.subscribe(lambda news: self._on_news(name, news))
+                node.pool.on_added.append(self._on_added)
                 self.nodes[name] = node
                 return node
 
@@ -236,6 +237,11 @@ class Simulation:
         chain = node.chain
         blocks = [facts_of(block) for block in self._blocks(node)]
         self._judged(lambda: self.judge.on_restart(name, blocks, chain.finalized.number))
+
+    def _on_added(self, transaction: Transaction, local: bool) -> None:
+        """The judge rejects blocks with transactions that no client has sent, or has asked a node to make."""
+        if local:
+            self._sent.add(transaction.hash)
 
     def _on_news(self, name: str, news: News) -> None:
         if isinstance(news, NewHead):
@@ -365,7 +371,6 @@ class Simulation:
 
     def submit(self, name: str, transaction: Transaction) -> None:
         """eth_sendRawTransaction, without waiting for the answer; refusals are kept in ``refused``."""
-        self.sent[bytes(transaction.hash)] = transaction
         self.begin(name, self.ask(name, "eth_sendRawTransaction", "0x" + transaction.encode().hex()))
 
     def begin(self, name: str, requests: Coroutine[Any, Any, Any]) -> None:

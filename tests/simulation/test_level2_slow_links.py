@@ -201,7 +201,6 @@ def test_blobs_that_take_long_on_a_link_get_into_a_block(blobs, count, lost_max)
             tx = build(sender, blueprint.genesis.chain_id, 0, FEES, 21_000, bytes(20), 0)
             tx = replace(tx, type=BLOB, max_fee_per_blob_gas=10**9, blob_versioned_hashes=hashes_of(sidecar))
             sent.append(tx := tx.signed_by(sender.private_key))
-            simulation.sent[tx.hash] = tx
             raw = encode_wrapped(tx.encode(), sidecar)
             simulation.begin("n0", simulation.ask("n0", "eth_sendRawTransaction", "0x" + raw.hex()))
         simulation.run_for(25_000)

@@ -39,6 +39,19 @@ def test_a_transaction_of_one_side_comes_to_the_other(net):
     assert [node.balance(9) for node in net.nodes] == [10_001 * ETHER] * 4
 
 
+def test_the_judge_accepts_what_users_may_do_on_a_development_network_under_pos():
+    with Network(on="simulator", dev=True, consensus="pos") as net:
+        sender, receiver = net[0].rpc("eth_accounts")[0], "0x" + "ab" * 20
+        mark = net[0].rpc("evm_snapshot")
+        for value in (1, 2):  # both have the same nonce
+            net.wait_included(net[0].rpc("eth_sendTransaction", {"from": sender, "to": receiver, "value": hex(value)}))
+            if value == 1:
+                assert net[0].rpc("evm_revert", mark)
+        net[0].rpc("anvil_addBalance", receiver, 5)
+        net.wait_finalized()
+        assert [node.balance(receiver) for node in net.nodes] == [7] * 4
+
+
 def test_a_development_network_returns_after_a_crash():
     with Network(on="simulator", seed=4, dev=True) as net:
         counter = net.deploy("Counter")
