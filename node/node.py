@@ -34,7 +34,7 @@ from evmesh.node.execution_client import ExecutionClient
 from evmesh.node.p2p.identity import Identity
 from evmesh.node.p2p.peer_set import HelloCheck, HelloSource, P2PConfig
 from evmesh.node.p2p.switch import Switch
-from evmesh.node.pool_follows import follow_head
+from evmesh.node.pool_follows import follow_clock, follow_head
 from evmesh.node.pool_journal import PoolJournal
 from evmesh.node.primitives.hexadecimal import HexError, from_data
 from evmesh.node.primitives.scalars import ZERO_ADDRESS, Address
@@ -150,6 +150,7 @@ class Node:
         self._compact = None if alone else CompactBlocks(self.decided, self.pool, self.switch, self.driver, runtime)
         self.chain.feed.subscribe(self._on_head, NewHead)
         self.chain.feed.subscribe(lambda news: self.pool.on_finalized(news.header.number), Finalized)
+        follow_clock(self.pool, self.chain)
         follow_head(self.pool, self.chain, NewHead(self.chain.head, (), ()))
         ahead = self.chain.ahead
         if ahead is None:

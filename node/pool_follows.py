@@ -1,9 +1,10 @@
-"""Updates the pool for each new head and each final block of the chain."""
+"""Updates the pool for each new head and each final block of the chain, and at the time of a fork."""
 
 from __future__ import annotations
 
 from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.feed import Finalized, NewHead, News
+from evmesh.node.txpool.forks import TimedForks
 from evmesh.node.txpool.pool import NextBlock, TxPool
 
 
@@ -32,3 +33,13 @@ def follow_head(pool: TxPool, chain: Chain, news: NewHead) -> None:
         changed=news.changed,
         number=header.number,
     )
+
+
+def follow_clock(pool: TxPool, chain: Chain) -> None:
+    """Let the pool use a fork's rules from its time on. With blocks on demand, its first block needs a transaction.
+
+    Not for a node behind the Engine API: there the consensus client chooses the times of blocks.
+    """
+    specs = chain.schedule.specs_from(chain.genesis.number, chain.genesis.timestamp)
+    if len(specs) > 1:
+        pool.forks = TimedForks(specs, chain.pending_spec)

@@ -423,6 +423,10 @@ class Chain:
         """The fork's rules for a child of ``parent`` at ``timestamp``."""
         return self._rules.next_spec(parent, timestamp)
 
+    def pending_spec(self) -> Spec:
+        """The fork's rules for a block that would be made on the head now."""
+        return self._rules.next_spec(self.head, self.next_timestamp(self.head))
+
     def spec_named(self, name: str) -> Spec:
         """The rules of any known fork as this chain has them, or would. Raises LookupError naming those known."""
         return spec_named(self.schedule, name)

@@ -219,6 +219,11 @@ class ForkSchedule:
             found = activation.spec
         return found
 
+    def specs_from(self, number: int, timestamp: int) -> tuple[Spec, ...]:
+        """The rules for this block, and those of all forks at later times."""
+        later = (activation.spec for activation in self.activations if activation.timestamp > timestamp)
+        return self.spec_at(number, timestamp), *later
+
     def _is_merged(self, number: int, timestamp: int, parent_total_difficulty: int | None) -> bool:
         if self.starts_merged:
             return True

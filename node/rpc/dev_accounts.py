@@ -99,7 +99,7 @@ def _gas_to_fail_with(api: Api, error: RpcError) -> int:
     gas_limit = chain.ground(chain.head).fields.gas_limit or chain.head.gas_limit
     # a block may have more gas than any account can pay for
     gas_limit = min(gas_limit, api.backend.limits.gas_cap)
-    return min(gas_limit, chain.spec_for(chain.head).transaction_gas_limit_max or gas_limit)
+    return min(gas_limit, chain.pending_spec().transaction_gas_limit_max or gas_limit)
 
 
 def _without_fees(request: CallRequest) -> CallRequest:

@@ -183,9 +183,11 @@ class DevTransactions:
             chain_id=self._chain.chain_id,
             origin=self._sender,
         )
+        head = self._chain.head
+        specs = self._chain.schedule.specs_from(head.number, head.timestamp)  # a fork may come before its block
+        needed = max(max(intrinsic_gas(tx, spec)) for spec in specs)
         # The height makes the hash unique: after evm_revert the same state change may be sent with the same nonce.
-        needed = max(intrinsic_gas(tx, self._chain.spec_for(self._chain.head)))
-        return replace(tx, gas_limit=needed + self._chain.head.number)
+        return replace(tx, gas_limit=needed + head.number)
 
     def _submit(self, tx: Transaction) -> None:
         try:

@@ -16,6 +16,7 @@ from evmesh.node.chain.chain import Chain
 from evmesh.node.chain.ledger import Ledger
 from evmesh.node.chain.pinned_facts import CannotFetch
 from evmesh.node.evm.machine import VirtualMachine
+from evmesh.node.evm.spec import Spec
 from evmesh.node.execution.builder import PayloadAttributes, build_block
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import ZERO_ADDRESS, Hash32
@@ -50,6 +51,7 @@ class PendingBlock:
     parent_hash: Hash32
     revision: int
     """That of the candidates at the start of building."""
+    spec: Spec
     block: Block
     view: StateView
 
@@ -96,7 +98,7 @@ class PendingBlocks:
             self._last = None
             return False
         last = self.current()
-        if last is None:
+        if last is None or last.spec is not self._chain.pending_spec():
             return True
         return last.revision != self._revision() and self._credit() > 0
 
@@ -169,6 +171,7 @@ class PendingBlocks:
     def _build(self, head: Header, revision: int, candidates: Iterable[Transaction]) -> PendingBlock | None:
         chain, clock, settings = self._chain, self._clock, self.settings
         timestamp = chain.next_timestamp(head)
+        spec = chain.next_spec(head, timestamp)
         deadline_ms = clock.monotonic_ms() + BUILD_MS_MAX
         attributes = PayloadAttributes(
             timestamp=timestamp,
@@ -182,7 +185,7 @@ class PendingBlocks:
                 chain.as_parent(head),
                 attributes,
                 candidates,
-                chain.next_spec(head, timestamp),
+                spec,
                 self._vm,
                 lambda: clock.monotonic_ms() < deadline_ms,
             )
@@ -190,4 +193,5 @@ class PendingBlocks:
             return None  # no valid block can follow the head; callers use the head's state
         if built.result.restored:
             return None
-        return PendingBlock(head.hash, revision, built.block, OverlayView(chain.view_at(head), built.result.diff))
+        view = OverlayView(chain.view_at(head), built.result.diff)
+        return PendingBlock(head.hash, revision, spec, built.block, view)

@@ -19,6 +19,7 @@ from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.state.view import StateView
 from evmesh.node.txpool.account_queue import AccountQueue, PooledTransaction, SenderAccount
 from evmesh.node.txpool.delegations import WaitingAuthorizations, authorities_of, check_authorities, check_in_flight
+from evmesh.node.txpool.forks import TimedForks
 from evmesh.node.txpool.left_out import LeftOut
 from evmesh.node.txpool.limbo import Limbo
 from evmesh.node.txpool.ordering import best_first
@@ -87,6 +88,8 @@ class TxPool:
         self._limbo = Limbo()
         self._authorizations = WaitingAuthorizations()
         self._left_out = LeftOut(self._queues, self._account, self._sender_slots_max)
+        self.forks: TimedForks | None = None
+        """If set, the pool changes its rules at the time of a fork, and does not wait for the fork's first block."""
         self.on_added: list[Callable[[Transaction, bool], object]] = []
         """Called with each transaction that was added, and whether it is local."""
         self.on_returned: list[Callable[[Sequence[Transaction]], object]] = []
@@ -203,6 +206,9 @@ class TxPool:
             raise PoolRejected(PoolCode.ALREADY_KNOWN, "already known")
         if (tx.type == BLOB) != (sidecar is not None):
             raise PoolRejected(PoolCode.BLOBS_WITHOUT_SIDECAR, "missing sidecar in blob transaction")
+        if self.forks is not None and (spec := self.forks.now()) is not self._spec:
+            self._spec = spec
+            self._drop_invalid(spec, rules_changed=True)
         static = self._check(tx, size, local)
         sender = static.sender
         queue = self._queues.get(sender)
@@ -256,7 +262,7 @@ class TxPool:
         try:
             static = check_static(tx, spec, self._chain_id, self._next.gas_limit)
         except InvalidTransaction as refusal:
-            raise rejected_by_rules(refusal) from refusal
+            raise rejected_by_rules(refusal, self.forks is not None and self.forks.excuse(tx, refusal)) from refusal
         if not local and tx.max_priority_fee_per_gas < config.tip_min:
             raise PoolRejected(
                 PoolCode.UNDERPRICED,
@@ -388,6 +394,7 @@ class TxPool:
 
         ``included`` and ``reverted``: transactions of the blocks that were added to and removed from the canonical
         chain. ``changed``: accounts that may differ from the last head's; by default all senders' accounts are read.
+        If ``forks`` is set, its rules replace ``spec``.
         """
         included_senders: dict[Address, None] = {}
         included_hashes: dict[Hash32, None] = {}
@@ -397,6 +404,7 @@ class TxPool:
             included_hashes[tx.hash] = None
             if tx.type == BLOB:
                 included_blobs[tx.hash] = self.sidecar(tx.hash)
+        spec = spec if self.forks is None else self.forks.now()
         rules_changed = self._spec is not spec
         gas_limit_fell = next_block.gas_limit < self._next.gas_limit
         self._view = view

@@ -22,6 +22,7 @@ class PoolCode(StrEnum):
     OVERSIZED = "OVERSIZED"
     BLOBS_WITHOUT_SIDECAR = "BLOBS_WITHOUT_SIDECAR"
     NO_HEAD = "NO_HEAD"
+    OTHER_FORK = "OTHER_FORK"
 
 
 _NEVER_VALID: Final = frozenset(
@@ -55,9 +56,9 @@ class PoolRejected(Exception):
         return self.code in _NEVER_VALID
 
 
-def rejected_by_rules(refusal: InvalidTransaction) -> PoolRejected:
+def rejected_by_rules(refusal: InvalidTransaction, for_other_fork: bool = False) -> PoolRejected:
     """Turn a validity error of the execution rules into a PoolRejected."""
-    return PoolRejected(refusal.reason, geth_message(refusal))
+    return PoolRejected(PoolCode.OTHER_FORK if for_other_fork else refusal.reason, geth_message(refusal))
 
 
 def insufficient_funds(balance: int, spent: int | None, what: str, cost: int) -> PoolRejected:

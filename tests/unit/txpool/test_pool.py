@@ -5,9 +5,10 @@ from typing import Any
 
 import pytest
 
-from evmesh.node.forks import osaka, prague
+from evmesh.node.forks import amsterdam, osaka, prague
 from evmesh.node.primitives.scalars import ETHER, GWEI
 from evmesh.node.state.genesis_state import GenesisAccount
+from evmesh.node.txpool.forks import TimedForks
 from evmesh.node.txpool.pool import NextBlock, PoolConfig, TxPool
 from evmesh.node.txpool.rejection import PoolCode, PoolRejected
 from evmesh.node.types.invalid import TransactionReason
@@ -349,3 +350,12 @@ def test_queued_remote_ones_leave_after_many_heads() -> None:
         follow(pool, WORLD)
     assert len(pool) == 2
     assert pool.status() == (1, 1)
+
+
+@pytest.mark.parametrize(("gas", "permanent"), [(14_999, True), (15_000, False), (20_999, False)])
+def test_a_peer_is_not_blamed_for_gas_that_is_enough_under_another_fork_of_the_chain(gas: int, permanent: bool) -> None:
+    pool = pool_on(WORLD)
+    pool.forks = TimedForks((osaka.SPEC, amsterdam.SPEC), now=lambda: osaka.SPEC)
+    rejected = rejection(pool, transaction(gas_limit=gas, value=0), local=False)
+    assert rejected.message == f"intrinsic gas too low: gas {gas}, minimum needed 21000"
+    assert rejected.permanent == permanent
