@@ -93,12 +93,12 @@ class Simulation:
         self._log_to = log_to or (lambda line: None)
         self._tasks: dict[asyncio.Task[Any], None] = {}
         self.nodes: dict[str, Node] = {}
-        self._sent: set[bytes] = set()
+        self.sent: dict[bytes, Transaction] = {}
         self.refused: list[str] = []
         self.wrap_engine: Callable[[str, Engine], Engine] = lambda name, engine: engine
         """Wraps a node's engine, from its next start on."""
         genesis, state = self.blueprint.genesis, self.blueprint.state
-        self.judge = Judge(genesis.block().hash, self._sent, genesis.consensus.dev, first=genesis.number)
+        self.judge = Judge(genesis.block().hash, self.sent, genesis.consensus.dev, first=genesis.number)
         self.remote = None if state is None else SimulatedRemote(state, self.world)
         """Fetches the state of another chain, if the network starts from it."""
         self._touched: dict[Address, None] = dict.fromkeys(genesis.alloc)
@@ -241,7 +241,7 @@ class Simulation:
     def _on_added(self, transaction: Transaction, local: bool) -> None:
         """The judge rejects blocks with transactions that no client has sent, or has asked a node to make."""
         if local:
-            self._sent.add(transaction.hash)
+            self.sent[transaction.hash] = transaction
 
     def _on_news(self, name: str, news: News) -> None:
         if isinstance(news, NewHead):
