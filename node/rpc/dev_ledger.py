@@ -189,10 +189,7 @@ class LedgerDesk(DevTransactions):
 
     def _may_come(self, tx: Transaction) -> bool:
         """Whether the next block can take the transaction. Others may mine it, or go back to before its nonce."""
-        if tx.hash not in self._pool or not self.mines_at_once() or self._pool.pending_nonce(tx.sender) <= tx.nonce:
-            return False
-        base_fee, _ = self._ledger.prices_after(self._chain.head, 0)
-        return tx.is_free or tx.max_fee_per_gas >= base_fee
+        return self.mines_at_once() and self._pool.can_advance(tx, *self._ledger.prices_after(self._chain.head, 0))
 
 
 def _check_time(timestamp: int) -> None:

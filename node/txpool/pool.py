@@ -163,6 +163,14 @@ class TxPool:
         base_fee = self._next.base_fee if base_fee is None else base_fee
         return best_first(snapshot, base_fee, blob_base_fee, self._config.by_arrival)
 
+    def can_advance(self, tx: Transaction, base_fee: int, blob_base_fee: int) -> bool:
+        """Whether the transaction is executable, and both it and its sender's first one cover these fees (wei)."""
+        entry = self._by_hash.get(tx.hash)
+        if entry is None or not (queue := self._queues[entry.sender]).is_executable(tx.nonce):
+            return False
+        first = queue.get(queue.account.nonce) or entry
+        return len(list(best_first([(first, entry)], base_fee, blob_base_fee))) == 2
+
     @property
     def revision(self) -> int:
         """A number that grows when a transaction is added or the head changes. Callers compare it to cache results."""

@@ -52,6 +52,15 @@ def test_the_judge_accepts_what_users_may_do_on_a_development_network_under_pos(
         assert [node.balance(receiver) for node in net.nodes] == [7] * 4
 
 
+def test_a_development_network_answers_at_once_if_an_earlier_transaction_offers_too_little():
+    with Network(on="simulator", nodes=1, dev=True, mining=True) as net:
+        sender, began_ms = net[0].rpc("eth_accounts")[0], net.now_ms
+        for price in (1, 10**10):
+            net[0].rpc("eth_sendTransaction", {"from": sender, "to": sender, "gas": "0x5208", "gasPrice": hex(price)})
+        assert net.now_ms - began_ms < 1000
+        assert net[0].rpc("txpool_status")["pending"] == "0x2"
+
+
 def test_a_development_network_returns_after_a_crash():
     with Network(on="simulator", seed=4, dev=True) as net:
         counter = net.deploy("Counter")
