@@ -49,7 +49,8 @@ async def filled_transaction(api: Api, request: CallRequest) -> Transaction:
             raise refused(f"maxFeePerGas ({cap}) < maxPriorityFeePerGas ({tip})")
         filled = replace(filled, max_fee_per_gas=cap, max_priority_fee_per_gas=tip)
     if request.blob_versioned_hashes and request.max_fee_per_blob_gas is None:
-        filled = replace(filled, max_fee_per_blob_gas=2 * fees.next_blob_base_fee(chain.head))
+        _, blob_fee = chain.prices_after(chain.head, chain.next_timestamp(chain.head))
+        filled = replace(filled, max_fee_per_blob_gas=2 * blob_fee)
     gas = await gas_on_pending(api, filled) if request.gas is None else request.gas
     # last, and without a pause before the transaction is sent: others may be sent at the same time
     nonce = api.backend.pool.pending_nonce(request.sender) if request.nonce is None else request.nonce

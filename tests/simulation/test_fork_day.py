@@ -6,6 +6,8 @@ import pytest
 
 from evmesh import Network
 from evmesh.network.client import RpcError
+from evmesh.network.load.constant_blobs import constant_sidecar
+from evmesh.node.primitives.hexadecimal import to_data
 
 RECEIVER = "0x" + "ab" * 20
 FORK_SECONDS = 20
@@ -79,3 +81,12 @@ def test_a_state_change_under_pos_has_enough_gas_for_the_block_after_the_fork():
             net[0].rpc("anvil_setCode", RECEIVER, code)
             assert net[0].rpc("eth_getCode", RECEIVER) == code
         assert "blockAccessListHash" in net[0].block()
+
+
+def test_a_blob_transaction_gets_a_fee_for_the_first_block_that_has_blobs():
+    sidecar = constant_sidecar(3)
+    parts = {name: [to_data(part) for part in getattr(sidecar, name)] for name in ("blobs", "commitments", "proofs")}
+    with before("cancun") as net:
+        net.sleep(FORK_SECONDS + 1)
+        sent = send(net, **parts)
+        assert net[0].block()["transactions"] == [sent]
