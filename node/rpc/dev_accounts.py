@@ -9,7 +9,7 @@ import orjson
 
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.crypto.secp256k1 import sign as sign_digest
-from evmesh.node.execution.calls import CallRequest, ExecutionHalted, ExecutionReverted
+from evmesh.node.execution.calls import CallRequest, ExecutionHalted, ExecutionReverted, GasRequiredExceedsAllowance
 from evmesh.node.execution.validity import maximum_cost
 from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.primitives.scalars import ZERO_ADDRESS, Address, Hash32
@@ -93,7 +93,8 @@ async def send_unsigned_transaction(api: Api, request: TransactionArgument) -> s
 
 def _gas_to_fail_with(api: Api, error: RpcError) -> int:
     """All gas that a transaction may have, if its execution failed and it can be sent anyway. Else raises ``error``."""
-    if not api.dev.pays_for_all or not isinstance(error.__cause__, ExecutionReverted | ExecutionHalted):
+    has_failed = isinstance(error.__cause__, ExecutionReverted | ExecutionHalted | GasRequiredExceedsAllowance)
+    if not api.dev.pays_for_all or not has_failed:
         raise error
     chain = api.backend.chain
     gas_limit = chain.ground(chain.head).fields.gas_limit or chain.head.gas_limit

@@ -253,7 +253,7 @@ class Adopt:
 
     head: Hash32
     previous_end: Hash32 | None = None
-    """The last block of the previous part of a dump. Nodes delete the state that it had as the head."""
+    """The head so far, or the last block of a dump's previous part. Nodes delete what users wrote on top of it."""
 
 
 Order: TypeAlias = Write | Change | TakeSnapshot | Return | Rollback | Mine | Reset | Drop | Keep | Adopt

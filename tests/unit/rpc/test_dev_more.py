@@ -203,3 +203,22 @@ async def test_the_pending_block_has_the_coinbase_and_randao_that_were_set(dev: 
 async def test_eth_coinbase_is_the_one_that_was_set(dev: Any) -> None:
     await dev.ask("anvil_setCoinbase", SOMEBODY)
     assert await dev.ask("eth_coinbase") == SOMEBODY
+
+
+async def test_a_transaction_that_runs_out_of_all_gas_gets_a_block_as_in_anvil(dev: Any, rpc: Any) -> None:
+    await dev.ask("anvil_setCode", OTHER, "0x5f5f1952")  # MSTORE at the highest offset
+    await dev.ask("anvil_impersonateAccount", SOMEBODY)
+    for sender in ("0x" + rpc.SENDER.hex(), SOMEBODY):
+        sent = await pay(dev, rpc, **{"from": sender})
+        assert (await dev.ask("eth_getTransactionReceipt", sent))["status"] == "0x0"
+    assert "exceeds allowance" in (await dev.error("eth_estimateGas", {"to": OTHER}))["message"]
+
+
+async def test_a_dump_does_not_change_the_state_of_the_block_on_which_it_is_loaded(dev: Any, rpc: Any) -> None:
+    first, _ = await pay(dev, rpc), await pay(dev, rpc)
+    trace, dump = await dev.ask("debug_traceTransaction", first), await dev.ask("anvil_dumpState")
+    await dev.ask("anvil_reset")
+    await dev.ask("anvil_loadState", dump)
+    nonces = [await dev.ask("eth_getTransactionCount", "0x" + rpc.SENDER.hex(), block) for block in ("0x0", "0x2")]
+    assert nonces == ["0x0", "0x2"]
+    assert await dev.ask("debug_traceTransaction", first) == trace
