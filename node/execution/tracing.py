@@ -15,7 +15,7 @@ from evmesh.node.evm.machine import TransactionResult, VirtualMachine
 from evmesh.node.evm.tracers.transaction_tracer import TransactionStart, TransactionTracer
 from evmesh.node.execution.block_run import BlockRun
 from evmesh.node.execution.calls import CallRequest, run_call
-from evmesh.node.execution.context import ExecutionContext
+from evmesh.node.execution.context import ExecutionContext, RootAfter, nowhere
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.state.account import Account
@@ -50,11 +50,13 @@ class Replay:
     """A faster machine for ``run_through``, which may keep the state in its own tables."""
     check_time: Callable[[], None] = lambda: None
     """Called between transactions, as tables and commits have no time limit. Raises when the time is up."""
+    root_after: RootAfter = nowhere
+    """Used by a transaction that restores an earlier state."""
 
     def start(self, journal: JournaledState | None = None) -> tuple[BlockRun, JournaledState]:
         """A BlockRun that is ready for the first transaction, and its journal."""
         journal = journal or JournaledState(self.view)
-        run = BlockRun(self.block.header, journal, self.context)
+        run = BlockRun(self.block.header, journal, self.context, root_after=self.root_after)
         run.start(self.operations)
         return run, journal
 
@@ -80,7 +82,7 @@ def trace_transaction(replay: Replay, index: int, tracer: TransactionTracer) -> 
     transactions = replay.block.transactions
     if replay.access_list is not None:
         journal = JournaledState(OverlayView(replay.view, changes_before(replay, index)))
-        run = BlockRun(replay.block.header, journal, replay.context)
+        run = BlockRun(replay.block.header, journal, replay.context, root_after=replay.root_after)
         logs = sum(receipt.log_count for receipt in replay.receipts[:index])
         _traced(replay, run, journal, transactions[index], tracer, logs)
         return tracer.result()
@@ -152,7 +154,7 @@ def intermediate_roots(replay: Replay, nodes: NodeSource) -> list[Hash32]:
         replay.check_time()
         run.apply(tx)
         run.settle()
-        roots.append(running.root())
+        roots.append(run.restored or running.root())
     return roots
 
 

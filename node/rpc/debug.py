@@ -155,6 +155,7 @@ def make_replay(
         receipts=() if stored is None else stored.receipts,
         bulk_vm=TimedMachineWithTables(api.backend.vm, deadline),
         check_time=deadline.check,
+        root_after=chain.as_parent(parent).root_after,
     )
 
 

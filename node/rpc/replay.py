@@ -83,7 +83,7 @@ def _replay(replay: Replay, nodes: NodeSource) -> Json:
             "gasUsed": to_quantity(result.gas_used),
             "status": to_quantity(int(result.succeeded)),
             "logs": [to_data(keccak256(rlp.encode([log.address, list(log.topics), log.data]))) for log in result.logs],
-            "stateRoot": to_data(running.root()),
+            "stateRoot": to_data(run.restored or running.root()),
         }
     return {
         "rules": replay.context.spec.name,

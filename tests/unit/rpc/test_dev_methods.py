@@ -78,6 +78,20 @@ async def test_the_state_goes_back_to_a_mark_and_the_heights_go_on(dev: Any, rpc
     assert await dev.ask("evm_revert", "0xffff") is False
 
 
+async def test_a_block_that_restores_a_state_can_be_traced(dev: Any) -> None:
+    mark = await dev.ask("evm_snapshot")
+    await ordered(dev, "anvil_setBalance", SOMEBODY, "0x64")
+    await ordered(dev, "evm_revert", mark)
+    head = await dev.ask("eth_getBlockByNumber", "latest", False)
+    (traced,) = await dev.ask("debug_traceBlockByNumber", "latest", {"tracer": "callTracer"})
+    assert traced["result"] == await dev.ask("debug_traceTransaction", traced["txHash"], {"tracer": "callTracer"})
+    assert await dev.ask("debug_intermediateRoots", head["hash"]) == [head["stateRoot"]]
+    replayed = await dev.ask("evmesh_replayBlock", await dev.ask("debug_getRawBlock", "latest"))
+    assert [tx["stateRoot"] for tx in replayed["transactions"]] == [head["stateRoot"]]
+    for method in ("trace_block", "evmesh_balanceChanges"):
+        assert len(await dev.ask(method, "latest")) == 1
+
+
 async def test_acting_for_others(dev: Any, rpc: Any) -> None:
     await ordered(dev, "anvil_setBalance", SOMEBODY, "0x64")
     call = {"from": SOMEBODY, "to": OTHER, "value": "0x3"}
