@@ -7,7 +7,8 @@ facts of a proposer there, and all nodes have the same ones. The length of a fac
     address (20)                 account as in the state trie, empty for none
     code hash (32)               code
     address and slot (20 + 32)   value at the slot, without leading zeros
-    a call (64 and more)         the other chain's response as JSON, stored under the call's hash
+    a call (64 and more)         the other chain's response as JSON, stored under the call's hash;
+                                 for a call that reverts, REVERTED and its output
     CHAIN_ID                     the other chain's id, always there
 """
 
@@ -39,6 +40,8 @@ ANSWER_SECONDS: Final = 120
 ANSWER_BYTES_MAX: Final = 64 * 1024
 CALL_BYTES_MIN: Final = 64
 """Shorter calls are padded with spaces, so that no other fact has their length."""
+REVERTED: Final = b"!"
+"""No JSON begins with it."""
 
 
 def call_fact(method: str, parameters: list[Any]) -> bytes:
@@ -53,6 +56,14 @@ def stored_as(fact: bytes) -> bytes:
 
 class CannotFetch(RuntimeError):
     """The fact is not available now. The text has the host, the method and the cause."""
+
+
+class CallReverted(Exception):
+    """The other chain has executed the call, and it has reverted. That is a result, and will not change."""
+
+    def __init__(self, output: bytes) -> None:
+        super().__init__("execution reverted")
+        self.output = output
 
 
 class Facts(Protocol):
@@ -144,11 +155,13 @@ class PinnedFacts:
         return int.from_bytes(self._facts.get(CHAIN_ID) or b"", "big")
 
     def answer(self, method: str, parameters: list[Any]) -> Any:
-        """The other chain's response to a call about a block up to the pinned one. Raises NotHere."""
+        """The other chain's response to a call about a block up to the pinned one. Raises NotHere, CallReverted."""
         call = call_fact(method, parameters)
         value = self._facts.get(stored_as(call))
         if value is None:
             raise NotHere(call, block=self._block)
+        if value.startswith(REVERTED):
+            raise CallReverted(value.removeprefix(REVERTED))
         return json.loads(value)
 
     async def fetch(self, missing: NotHere) -> None:

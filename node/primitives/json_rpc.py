@@ -9,6 +9,8 @@ INVALID_REQUEST: Final = -32600
 METHOD_NOT_FOUND: Final = -32601
 INVALID_PARAMS: Final = -32602
 INTERNAL_ERROR: Final = -32603
+EXECUTION_REVERTED: Final = 3
+"""From the execution-apis."""
 
 HTTP_BYTES_MAX: Final = 5 * 1024 * 1024
 """The longest body of a request, as in geth."""

@@ -27,12 +27,13 @@ from evmesh.node.evm.tracers.transaction_tracer import Budget, TransactionTracer
 from evmesh.node.execution.calls import CallRequest
 from evmesh.node.execution.overrides import BlockOverrides
 from evmesh.node.execution.tracing import trace_call, trace_transaction
+from evmesh.node.primitives.json_rpc import EXECUTION_REVERTED
 from evmesh.node.rpc.api import Api
 from evmesh.node.rpc.brief_calls import BriefMachine
 from evmesh.node.rpc.call_parameters import StateOverrides
 from evmesh.node.rpc.debug import find_transaction, make_replay, replayed, run_replay
 from evmesh.node.rpc.dev_console import CONSOLE, NAME, text_of
-from evmesh.node.rpc.errors import EXECUTION_REVERTED, RpcError
+from evmesh.node.rpc.errors import RpcError
 from evmesh.node.rpc.eth_calls import call_setup, check_chain
 from evmesh.node.rpc.methods import Method
 from evmesh.node.rpc.parameters import BlockId, Tag

@@ -16,11 +16,11 @@ from typing import Any, Final, TypeVar
 
 import orjson
 
-from evmesh.node.chain.pinned_facts import CannotFetch
+from evmesh.node.chain.pinned_facts import CallReverted, CannotFetch
 from evmesh.node.primitives.json_rpc import INTERNAL_ERROR, INVALID_REQUEST, METHOD_NOT_FOUND, PARSE_ERROR
 from evmesh.node.primitives.kept_errors import without_frames
 from evmesh.node.rpc.backend import RpcLimits
-from evmesh.node.rpc.errors import TIMED_OUT, RpcError, refused, response_too_large
+from evmesh.node.rpc.errors import TIMED_OUT, RpcError, execution_reverted, refused, response_too_large
 from evmesh.node.rpc.methods import Method
 from evmesh.node.rpc.responses import EncodedList, Response, in_brackets, joined, size_of
 from evmesh.node.rpc.work_lane import Deadline, WorkLane
@@ -334,6 +334,8 @@ class Dispatcher:
             return refused(f"missing trie node {error.node_hash.hex()}: the state is not available")
         if isinstance(error, CannotFetch):
             return refused(str(error))
+        if isinstance(error, CallReverted):
+            return execution_reverted(error.output)
         # a bug in one method must not stop the server
         self._log.error("rpc method failed", method=method.name, error=f"{type(error).__name__}: {error}")
         return RpcError(INTERNAL_ERROR, "internal error")

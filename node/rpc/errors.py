@@ -11,7 +11,7 @@ from typing import Any, Final
 from evmesh.node.evm.outcome import Outcome, Revert
 from evmesh.node.evm.revert_reason import revert_reason
 from evmesh.node.evm.tracers.words import failure
-from evmesh.node.primitives.json_rpc import INVALID_PARAMS
+from evmesh.node.primitives.json_rpc import EXECUTION_REVERTED, INVALID_PARAMS
 
 SERVER_ERROR: Final = -32000
 """geth's general code, for example for transactions that the pool rejects and for unknown blocks."""
@@ -21,7 +21,6 @@ TIMED_OUT: Final = -32002
 RESPONSE_TOO_LARGE: Final = -32003
 LIMIT_EXCEEDED: Final = -32005
 """EIP-1474: the request exceeds a limit of this node."""
-EXECUTION_REVERTED: Final = 3
 
 
 class RpcError(Exception):

@@ -1,12 +1,14 @@
 """Simulated networks on another chain's state: a real chain of this machine, which is away after the first run."""
 
 import asyncio
+import itertools
 import json
 import socket
 
 import pytest
 
 from evmesh.network.__main__ import run
+from evmesh.network.client import RpcError
 from evmesh.network.failures import BadInput
 from evmesh.network.lab.net import Contract
 from evmesh.network.load.contracts import load_artifact
@@ -101,6 +103,28 @@ def test_a_program_uses_forked_contracts_in_virtual_time(origin, evmesh_start, t
         net[2].rpc("anvil_reset")
         assert net[2].block_number() == pinned + 1
         assert token.read("balanceOf", net.accounts[1].address, node=2) == 500
+
+
+@pytest.mark.parametrize("on", ["simulator", "processes"])
+def test_a_call_that_reverts_in_an_older_block_has_the_other_chains_error(origin, evmesh_start, tmp_path, on):
+    pinned, reverter = origin[0].block_number(), "0x" + "ab" * 20
+    settings = {"fork_url": origin[0].url, "fork_block_number": pinned, "fork_cache": str(tmp_path)}
+    calls = [{"data": "0x5f5ffd"}, {"data": f"0x73{reverter[2:]}5f5260205ffd"}]  # without and with data
+
+    def errors(node):
+        found = []
+        for method, call in itertools.product(("eth_call", "eth_estimateGas"), calls):
+            with pytest.raises(RpcError) as error:
+                node.rpc(method, call, hex(pinned))
+            found.append((error.value.code, error.value.message, error.value.data))
+        return found
+
+    theirs = errors(origin[0])
+    assert theirs[1] == (3, "execution reverted", "0x" + reverter[2:].zfill(64))
+    for _ in range(2):  # the second network only has the folder
+        with evmesh_start(on=on, nodes=1, **settings) as net:
+            assert errors(net[0]) == theirs
+        origin.close(check=False)
 
 
 @pytest.mark.parametrize("nonces", [range(40), range(39, -1, -1)], ids=["in order", "last first"])
