@@ -16,6 +16,7 @@ from typing import IO, Final
 
 from evmesh.network.failures import BadInput
 from evmesh.node.chain.chain import Chain
+from evmesh.node.chain.ground import Ground
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Hash32
 from evmesh.node.types.blocks import Block, decode_block
@@ -190,3 +191,13 @@ def export_blocks(
         file.write(block.encode())
         progress(number)
     return last - first + 1
+
+
+def first_unimportable(chain: Chain, first: int, last: int) -> int | None:
+    """The first of these blocks before which users of a development chain have set state, base fee or gas limit."""
+    if chain.genesis.consensus.on_demand:
+        for number in range(first, last + 1):
+            parent = chain.header_by_number(number - 1) if number > chain.first_number else None
+            if parent is not None and chain.ground(parent) != Ground(parent.state_root):
+                return number
+    return None

@@ -16,7 +16,7 @@ from typing import Any, Final
 import click
 
 from evmesh.network import interrupts
-from evmesh.network.chain_file import Imported, export_blocks, import_blocks, read_blocks, scan
+from evmesh.network.chain_file import Imported, export_blocks, first_unimportable, import_blocks, read_blocks, scan
 from evmesh.network.chain_folder import genesis_file_of
 from evmesh.network.cli.group import json_option
 from evmesh.network.cli.output import Output
@@ -190,6 +190,11 @@ def export(datadir: Path, force: bool, file: Path, first: int | None, last: int 
             gzip.GzipFile(file.name, "wb", fileobj=plain) if file.suffix == ".gz" else plain as stream,
         ):
             count = export_blocks(chain, stream, first, end, _counted(bar))  # type: ignore[arg-type]
+        if (number := first_unimportable(chain, first, end)) is not None:
+            out.alert(
+                f"warning: only the blocks before {number} can be imported, because a chain file lacks what anvil_ "
+                "methods have set; evmesh snapshot save keeps everything"
+            )
     out.line(f"exported blocks {first} to {end} to {file}")
     out.document({"file": str(file), "first": first, "last": end, "blocks": count, "bytes": file.stat().st_size})
     return 0

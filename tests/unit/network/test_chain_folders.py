@@ -6,6 +6,7 @@ from contextlib import closing
 
 import pytest
 
+from evmesh import Network
 from evmesh.network.local_node import LocalNode
 from evmesh.node.chain.genesis import genesis_from_json
 from tests.builders import advance, genesis_json, transfer
@@ -69,3 +70,16 @@ def test_a_folder_can_be_the_working_directory_or_a_copy_with_its_own_genesis_fi
 def test_a_folder_without_a_chain_is_named_as_the_cause(tmp_path, capsys):
     code, _, err = call(capsys, "bisect", stopped_node(tmp_path / "one", [1]), tmp_path / "one")
     assert (code, "no chain here" in err) == (2, True), err
+
+
+def test_an_export_warns_of_a_block_that_needs_what_users_have_set(tmp_path, capsys, monkeypatch):
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
+    with Network(nodes=1, dev=True, mining=True, keep=True, name="set") as net:
+        net[0].rpc("evm_mine")
+        net[0].rpc("anvil_setBalance", "0x" + "ab" * 20, 1)
+        net[0].rpc("anvil_mine", 2)
+    node, file = tmp_path / "evmesh" / "set" / "n0", tmp_path / "c.rlp"
+    code, _, err = call(capsys, "export", file, "--datadir", node)
+    assert (code, "only the blocks before 2 can be imported" in err) == (0, True), err
+    assert call(capsys, "export", "--force", file, 1, 1, "--datadir", node)[::2] == (0, "")
+    assert call(capsys, "import", "--genesis", node.parent / "genesis.json", file, "--datadir", tmp_path / "d")[0] == 0
