@@ -288,12 +288,7 @@ class Filters:
         database = self._chain.store.database
         reader, count, size = LogReader(database, criteria.wanted), 0, 0
         for searched, item in enumerate(blocks, 1):
-            number = item.header.number
-            if isinstance(criteria.first, int) and number < criteria.first:
-                continue
-            if isinstance(criteria.last, int) and number > criteria.last:
-                continue
-            if criteria.wanted.may_be_in(item.header):
+            if criteria.may_match(item.header):
                 logs, data_bytes, text = reader.read(stored_block(database, item.header), removed=item.removed)
                 count, size = count + logs, size + data_bytes
                 if logs:

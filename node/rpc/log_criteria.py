@@ -8,6 +8,7 @@ from evmesh.node.chain.logs import LogFilter
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.rpc.parameters import BlockNumber, ParameterError, address, block_number, fields, hash32, items
+from evmesh.node.types.blocks import Header
 
 ADDRESSES_MAX: Final = 1_000
 TOPIC_POSITIONS_MAX: Final = 4
@@ -22,6 +23,14 @@ class LogCriteria:
     block_hash: Hash32 | None = None
     first: BlockNumber | None = None
     last: BlockNumber | None = None
+
+    def may_match(self, header: Header) -> bool:
+        """Whether a new block may have logs for a filter or subscription. Only numbers limit its range, tags do not."""
+        if isinstance(self.first, int) and header.number < self.first:
+            return False
+        if isinstance(self.last, int) and header.number > self.last:
+            return False
+        return self.wanted.may_be_in(header)
 
 
 def log_criteria(value: object) -> LogCriteria:

@@ -232,12 +232,12 @@ class Broadcast:
     def _notify_logs(self, subscribers: list[tuple[Session, str, Subscription]], block: Block, removed: bool) -> None:
         database, stored = self._chain.store.database, None
         for session, key, subscription in subscribers:
-            assert subscription.criteria is not None, "log subscriptions have criteria"
-            wanted = subscription.criteria.wanted
-            if session.outbox.overflowed.is_set() or not wanted.may_be_in(block.header):
+            criteria = subscription.criteria
+            assert criteria is not None, "log subscriptions have criteria"
+            if session.outbox.overflowed.is_set() or not criteria.may_match(block.header):
                 continue
             stored = stored or stored_block(database, block.header)
-            count, _, text = LogReader(database, wanted).read(
+            count, _, text = LogReader(database, criteria.wanted).read(
                 stored, OUTBOX_BYTES_MAX // LOG_MESSAGE_BYTES_MIN, OUTBOX_BYTES_MAX // 2, removed
             )
             if count and not text:  # they would not fit even into an empty outbox

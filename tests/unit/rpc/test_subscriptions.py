@@ -208,6 +208,17 @@ async def test_who_does_not_read_is_told_and_the_others_hear_on(
         assert (message.type, message.data, message.extra) == (aiohttp.WSMsgType.CLOSE, 1013, "reading too slowly")
 
 
+async def test_a_subscription_only_gets_the_logs_in_its_range_of_blocks(connected: Any, rpc: Any) -> None:
+    devnet, socket, _ = connected
+    bounded = (await call(socket, "eth_subscribe", "logs", {"fromBlock": "0x2", "toBlock": "0x2"}))["result"]
+    other = (await call(socket, "eth_subscribe", "logs", {"fromBlock": "0x4", "toBlock": "latest"}))["result"]
+    for _ in range(4):
+        await devnet.send(devnet.signed(to=rpc.EMITTER, data=bytes(32)))
+        await devnet.mine()
+    told = [orjson.loads(await socket.receive_str())["params"] for _ in range(2)]
+    assert [(one["subscription"], one["result"]["blockNumber"]) for one in told] == [(bounded, "0x2"), (other, "0x4")]
+
+
 async def test_logs_of_a_block_that_left_are_told_again(connected: Any, rpc: Any) -> None:
     devnet, socket, _ = connected
     logs = (await call(socket, "eth_subscribe", "logs", {"address": "0x" + rpc.EMITTER.hex()}))["result"]
