@@ -25,7 +25,7 @@ def follow_head(pool: TxPool, chain: Chain, news: NewHead) -> None:
         chain.next_spec(header, header.timestamp + 1),
         NextBlock(
             base_fee=base_fee,
-            gas_limit=chain.ground(header).fields.gas_limit or header.gas_limit,
+            gas_limit=chain.next_gas_limit(header),
             blob_base_fee=blob_base_fee,
         ),
         included=chain.transactions_of(news.added),

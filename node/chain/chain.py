@@ -405,6 +405,10 @@ class Chain:
             self._priced = known = (header, spec, fields, prices)
         return known[3]
 
+    def next_gas_limit(self, parent: Header) -> int:
+        """The gas limit that users have set for the block after ``parent``, else that of ``parent``."""
+        return self.ground(parent).fields.gas_limit or parent.gas_limit
+
     def next_timestamp(self, parent: Header) -> int:
         """The timestamp that a block on ``parent`` would get now."""
         if self.time_of_next is not None:

@@ -187,7 +187,7 @@ class BlockLookup:
             receipts_root=EMPTY_TRIE_ROOT,
             logs_bloom=EMPTY_BLOOM,
             number=head.number + 1,
-            gas_limit=self._chain.ground(head).fields.gas_limit or head.gas_limit,
+            gas_limit=self._chain.next_gas_limit(head),
             gas_used=0,
             timestamp=timestamp,
             prev_randao=settings.prev_randao_or(head.prev_randao),

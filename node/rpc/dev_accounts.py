@@ -97,9 +97,8 @@ def _gas_to_fail_with(api: Api, error: RpcError) -> int:
     if not api.dev.pays_for_all or not has_failed:
         raise error
     chain = api.backend.chain
-    gas_limit = chain.ground(chain.head).fields.gas_limit or chain.head.gas_limit
     # a block may have more gas than any account can pay for
-    gas_limit = min(gas_limit, api.backend.limits.gas_cap)
+    gas_limit = min(chain.next_gas_limit(chain.head), api.backend.limits.gas_cap)
     return min(gas_limit, chain.pending_spec().transaction_gas_limit_max or gas_limit)
 
 

@@ -38,7 +38,7 @@ def _forked_network(chain: Chain) -> Json:
 
 @method("anvil_nodeInfo")
 async def node_info(api: Api) -> Json:
-    """The head block, its fork and the current fees."""
+    """The head block, its fork, and the fees and gas limit of the next block."""
     chain, gas_price = api.backend.chain, await api.fees.gas_price()
     head = chain.head
     return {
@@ -46,11 +46,11 @@ async def node_info(api: Api) -> Json:
         "currentBlockTimestamp": head.timestamp,
         "currentBlockHash": to_data(head.hash),
         "hardFork": chain.spec_for(head).name,
-        "transactionOrder": "fees",
+        "transactionOrder": "fifo" if api.backend.pool.by_arrival else "fees",
         "environment": {
-            "baseFee": to_quantity(head.base_fee_per_gas or 0),
+            "baseFee": to_quantity(api.fees.next_base_fee(head)),
             "chainId": chain.chain_id,
-            "gasLimit": to_quantity(head.gas_limit),
+            "gasLimit": to_quantity(chain.next_gas_limit(head)),
             "gasPrice": to_quantity(gas_price),
         },
         # the URL can have a key

@@ -76,6 +76,7 @@ class TxPool:
     def __init__(self, config: PoolConfig, chain_id: int) -> None:
         self._config = config
         self._chain_id = chain_id
+        self.by_arrival = config.by_arrival
         self._by_hash: dict[Hash32, PooledTransaction] = {}
         self._queues: dict[Address, AccountQueue] = {}
         self._bytes = 0
@@ -161,7 +162,7 @@ class TxPool:
         """
         snapshot = [queue.executable() for queue in self._queues.values()]
         base_fee = self._next.base_fee if base_fee is None else base_fee
-        return best_first(snapshot, base_fee, blob_base_fee, self._config.by_arrival)
+        return best_first(snapshot, base_fee, blob_base_fee, self.by_arrival)
 
     def can_advance(self, tx: Transaction, base_fee: int, blob_base_fee: int) -> bool:
         """Whether the transaction is executable, and both it and its sender's first one cover these fees (wei)."""

@@ -222,3 +222,12 @@ async def test_a_dump_does_not_change_the_state_of_the_block_on_which_it_is_load
     nonces = [await dev.ask("eth_getTransactionCount", "0x" + rpc.SENDER.hex(), block) for block in ("0x0", "0x2")]
     assert nonces == ["0x0", "0x2"]
     assert await dev.ask("debug_traceTransaction", first) == trace
+
+
+async def test_node_info_has_the_base_fee_gas_limit_and_order_of_the_next_block(dev: Any) -> None:
+    await dev.ask("anvil_setNextBlockBaseFeePerGas", 99)
+    await dev.ask("evm_setBlockGasLimit", 10**7)
+    dev.pool.by_arrival = True
+    info = await dev.ask("anvil_nodeInfo")
+    assert (info["environment"]["baseFee"], info["environment"]["gasLimit"]) == (hex(99), hex(10**7))
+    assert info["transactionOrder"] == "fifo"
