@@ -137,7 +137,7 @@ def _number(value: object, bits: int, signed: bool, where: str) -> bytes:
     try:
         if isinstance(value, bool) or not isinstance(value, int | str) or len(str(value)) > 100:
             raise ValueError
-        read = value if isinstance(value, int) else int(value, 16 if value[:2].lower() == "0x" else 10)
+        read = value if isinstance(value, int) else int(value, 16 if "0x" in value[:3].lower() else 10)
     except ValueError:
         raise InvalidTypedData(f"{where}: expected a number") from None
     low, high = (-(1 << bits - 1), 1 << bits - 1) if signed else (0, 1 << bits)

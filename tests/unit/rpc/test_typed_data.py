@@ -60,6 +60,13 @@ def test_a_document_with_everything() -> None:
     assert read_typed_data(MAIL).digest() == reference(MAIL)
 
 
+def test_a_negative_number_may_be_hex_or_decimal_text() -> None:
+    numbers, texts = (
+        {**MAIL, "message": {**MAIL["message"], "weights": weights}} for weights in ([-26, -7], ["-0x1a", "-7"])
+    )
+    assert read_typed_data(texts).digest() == reference(numbers)
+
+
 @given(
     st.text(max_size=20),
     st.integers(0, 2**256 - 1),
