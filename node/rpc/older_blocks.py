@@ -25,7 +25,8 @@ from evmesh.node.rpc.eth_state import get_proof
 from evmesh.node.rpc.log_criteria import LogCriteria
 from evmesh.node.rpc.log_search import Answer
 from evmesh.node.rpc.methods import Json, Method, awaited
-from evmesh.node.rpc.parameters import BlockHash, BlockId, StorageKey, Tag
+from evmesh.node.rpc.parameters import BlockHash, BlockId, BlockNumber, StorageKey, Tag
+from evmesh.node.rpc.trace import TraceFilter
 from evmesh.node.state.pinned import NotHere
 from evmesh.node.state.view import account_key
 from evmesh.node.trie.trie import Trie
@@ -35,7 +36,7 @@ _BLOCK_FIRST: Final = (
     "eth_getUncleCountByBlockNumber eth_getUncleCountByBlockHash eth_getTransactionByBlockNumberAndIndex "
     "eth_getRawTransactionByBlockNumberAndIndex eth_getRawTransactionByBlockHashAndIndex eth_getBlockReceipts "
     "debug_getRawHeader debug_getRawBlock debug_getRawReceipts debug_traceBlockByNumber debug_traceBlockByHash "
-    "trace_block trace_replayBlockTransactions"
+    "trace_block trace_replayBlockTransactions eth_getBlockAccessList debug_getRawBlockAccessList"
 )
 _BLOCK_SECOND: Final = (
     "eth_getBalance eth_getTransactionCount eth_getCode eth_getAccount eth_getAccountInfo eth_getStorageValues "
@@ -92,6 +93,10 @@ def _with_block(words: list[Any], at: int, block: BlockId) -> list[Any]:
     return [*words[:at], hex(block), *words[at + 1 :]]
 
 
+def _earliest_as_0(block: BlockNumber | None) -> BlockNumber | None:
+    return 0 if block is Tag.EARLIEST else block
+
+
 def _block_question(block_hash: Hash32) -> tuple[str, list[Any]]:
     return "eth_getBlockByHash", [to_data(block_hash), False]
 
@@ -126,6 +131,7 @@ class OlderBlocks:
             "eth_getProof": self._proof,
             "eth_getLogs": self._logs,
             "eth_getFilterLogs": self._filter_logs,
+            "trace_filter": self._traces,
         }
         wrapped = {
             name: _WithWords(name, partial(function, methods[name]), methods[name].parameters)
@@ -173,14 +179,21 @@ class OlderBlocks:
         name, own = "eth_getLogs", partial(api.log_search.find, criteria)
         if criteria.block_hash is not None and self._chain.header_by_hash(criteria.block_hash) is None:
             return self._theirs_if_known(_block_question(criteria.block_hash), name, words, own)
-        first = 0 if criteria.first is Tag.EARLIEST else criteria.first
+        first, last = _earliest_as_0(criteria.first), _earliest_as_0(criteria.last)
         if not isinstance(first, int) or first > self._number:
             return own()
         asked = words[0] if criteria.first is Tag.EARLIEST else {**words[0], "fromBlock": hex(first)}
-        if isinstance(criteria.last, int) and criteria.last <= self._number:
-            return self._pinned.answer(name, [{**asked, "toBlock": hex(criteria.last)}])
+        if isinstance(last, int) and last <= self._number:
+            return self._pinned.answer(name, [{**asked, "toBlock": hex(last)}])
         older = self._pinned.answer(name, [{**asked, "toBlock": hex(self._number)}])
         return self._joined(older, api.log_search.find(replace(criteria, first=self._number + 1)))
+
+    def _traces(self, method: Method, api: Api, words: list[Any], wanted: TraceFilter) -> Any:
+        """Unlike logs, the calls of both chains are not joined: many servers lack this method."""
+        first, last = _earliest_as_0(wanted.first), _earliest_as_0(wanted.last)
+        if isinstance(first, int) and isinstance(last, int) and last <= self._number:
+            return self._pinned.answer(method.name, [{**words[0], "fromBlock": hex(first), "toBlock": hex(last)}])
+        return method.function(api, wanted)
 
     def _filter_logs(self, method: Method, api: Api, words: list[Any], filter_id: str) -> Any:
         criteria = api.filters.criteria(filter_id)

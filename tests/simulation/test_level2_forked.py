@@ -127,6 +127,21 @@ def test_a_call_that_reverts_in_an_older_block_has_the_other_chains_error(origin
         origin.close(check=False)
 
 
+def test_searches_and_access_lists_of_older_blocks_are_the_other_chains(evmesh_start, tmp_path):
+    with evmesh_start(nodes=1, dev=True, mining=True, hardfork="amsterdam") as origin:
+        origin.wait_included(origin.send(0, 1, value=1))  # has a log under Amsterdam
+        settings = {"fork_url": origin[0].url, "fork_block_number": 1, "fork_cache": str(tmp_path)}
+        with evmesh_start(on="simulator", nodes=1, **settings) as net:
+            for request in (
+                ("trace_filter", {"fromBlock": "0x1", "toBlock": "0x1"}),
+                ("eth_getBlockAccessList", "0x1"),
+                ("debug_getRawBlockAccessList", "0x1"),
+                ("eth_getLogs", {"fromBlock": "earliest", "toBlock": "0x1"}),
+            ):
+                assert net[0].rpc(*request) == origin[0].rpc(*request) != [], request
+            assert net[0].rpc("eth_getLogs", {"fromBlock": "earliest", "toBlock": "earliest"}) == []
+
+
 @pytest.mark.parametrize("nonces", [range(40), range(39, -1, -1)], ids=["in order", "last first"])
 def test_many_transactions_of_a_sender_need_few_blocks(origin, evmesh_start, tmp_path, nonces):
     settings = {"fork_url": origin[0].url, "fork_block_number": origin[0].block_number(), "fork_cache": str(tmp_path)}
