@@ -214,11 +214,12 @@ async def test_a_transaction_that_runs_out_of_all_gas_gets_a_block_as_in_anvil(d
     assert "exceeds allowance" in (await dev.error("eth_estimateGas", {"to": OTHER}))["message"]
 
 
-async def test_a_dump_does_not_change_the_state_of_the_block_on_which_it_is_loaded(dev: Any, rpc: Any) -> None:
+@pytest.mark.parametrize("flags", [b"", b'"continues":true,'], ids=["whole", "after a part with accounts"])
+async def test_a_dump_does_not_change_the_state_of_the_old_head(dev: Any, rpc: Any, flags: bytes) -> None:
     first, _ = await pay(dev, rpc), await pay(dev, rpc)
     trace, dump = await dev.ask("debug_traceTransaction", first), await dev.ask("anvil_dumpState")
     await dev.ask("anvil_reset")
-    await dev.ask("anvil_loadState", dump)
+    await dev.ask("anvil_loadState", "0x" + (b"{" + flags + gzip.decompress(bytes.fromhex(dump[2:]))[1:]).hex())
     nonces = [await dev.ask("eth_getTransactionCount", "0x" + rpc.SENDER.hex(), block) for block in ("0x0", "0x2")]
     assert nonces == ["0x0", "0x2"]
     assert await dev.ask("debug_traceTransaction", first) == trace
