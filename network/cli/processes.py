@@ -94,7 +94,7 @@ Examples:
 @click.argument("node", shell_complete=node_names)
 @click.option("--no-wait", is_flag=True, help="Do not wait until it has caught up with the others.")
 @click.option("--lose-disk", is_flag=True, help="Kill it and delete its database first; its keys stay.")
-@click.option("--sync", help="How it gets the chain without a database: full or fast.")
+@click.option("--sync", help="How it gets the chain without a database, now and later: full or fast.")
 @click.option("--tear-log", is_flag=True, help="Kill it and add an incomplete record to its consensus log.")
 @click.option("--mutate", metavar="BUG", help="Start it with a seeded bug in its EVM; 'list' shows all.")
 @click.option(
