@@ -194,7 +194,7 @@ def export_blocks(
 
 
 def first_unimportable(chain: Chain, first: int, last: int) -> int | None:
-    """The first of these blocks before which users of a development chain have set state, base fee or gas limit."""
+    """The first of these blocks that depends on a state, base fee or gas limit that users have set. Else None."""
     if chain.genesis.consensus.on_demand:
         for number in range(first, last + 1):
             parent = chain.header_by_number(number - 1) if number > chain.first_number else None

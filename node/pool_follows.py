@@ -36,9 +36,9 @@ def follow_head(pool: TxPool, chain: Chain, news: NewHead) -> None:
 
 
 def follow_clock(pool: TxPool, chain: Chain) -> None:
-    """Let the pool use a fork's rules from its time on. With blocks on demand, its first block needs a transaction.
+    """Let the pool use a fork's rules from the fork's time on, even if no block has been made since.
 
-    Not for a node behind the Engine API: there the consensus client chooses the times of blocks.
+    A node behind the Engine API must not call this, because its consensus client chooses the times of blocks.
     """
     specs = chain.schedule.specs_from(chain.genesis.number, chain.genesis.timestamp)
     if len(specs) > 1:

@@ -175,7 +175,7 @@ class Endpoint:
             words = without_secrets(str(error.get("message", "")), self._url, self._source.headers)[:WORDS_MAX]
             if _exceeds_limit(answer):
                 raise _Again(words or "too many requests")
-            # geth has the code only for a revert with output
+            # geth uses the error code of a revert only if the call has returned data
             if method in _EXECUTING and (code == EXECUTION_REVERTED or words.lower().startswith("execution reverted")):
                 with suppress(ValueError):
                     return CallReverted(from_data(error.get("data") or "0x"))

@@ -41,7 +41,7 @@ ANSWER_BYTES_MAX: Final = 64 * 1024
 CALL_BYTES_MIN: Final = 64
 """Shorter calls are padded with spaces, so that no other fact has their length."""
 REVERTED: Final = b"!"
-"""No JSON begins with it."""
+"""Marks the stored output of a call that has reverted. No JSON begins with this byte."""
 
 
 def call_fact(method: str, parameters: list[Any]) -> bytes:
@@ -59,7 +59,7 @@ class CannotFetch(RuntimeError):
 
 
 class CallReverted(Exception):
-    """The other chain has executed the call, and it has reverted. That is a result, and will not change."""
+    """A call has reverted on the other chain. Unlike a failed request, this is a result, so it is stored."""
 
     def __init__(self, output: bytes) -> None:
         super().__init__("execution reverted")

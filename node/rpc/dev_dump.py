@@ -110,7 +110,7 @@ async def load_state(api: Api, dump: bytes) -> bool | str:
             await api.dev.order(Keep(some))
         if "more_parts" not in flags:
             parent = chain.header_by_hash(blocks[0].block.header.parent_hash) if "continues" in flags else None
-            # the accounts were written on top of this block, but they are not its state
+            # the dump's accounts were written on top of the old head; nodes must not keep them as that block's state
             previous_end = parent or chain.head
             await api.dev.order(Adopt(blocks[-1].block.hash, previous_end.hash))
     return problem if problem and "explain" in flags else True

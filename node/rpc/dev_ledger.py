@@ -189,7 +189,7 @@ class LedgerDesk(DevTransactions):
 
     def _may_come(self, tx: Transaction) -> bool:
         """Whether the next block can take the transaction. Others may mine it, or go back to before its nonce."""
-        return self.mines_at_once() and self._pool.can_advance(tx, *self._ledger.prices_after(self._chain.head, 0))
+        return self.mines_at_once() and self._pool.covers_fees(tx, *self._ledger.prices_after(self._chain.head, 0))
 
 
 def _check_time(timestamp: int) -> None:

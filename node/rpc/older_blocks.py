@@ -189,7 +189,7 @@ class OlderBlocks:
         return self._joined(older, api.log_search.find(replace(criteria, first=self._number + 1)))
 
     def _traces(self, method: Method, api: Api, words: list[Any], wanted: TraceFilter) -> Any:
-        """Unlike logs, the calls of both chains are not joined: many servers lack this method."""
+        """Ask the other chain only if it has the whole range, because many servers lack trace_filter."""
         first, last = _earliest_as_0(wanted.first), _earliest_as_0(wanted.last)
         if isinstance(first, int) and isinstance(last, int) and last <= self._number:
             return self._pinned.answer(method.name, [{**words[0], "fromBlock": hex(first), "toBlock": hex(last)}])

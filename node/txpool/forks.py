@@ -19,7 +19,7 @@ class TimedForks:
     specs: tuple[Spec, ...]
     now: Callable[[], Spec]
 
-    def excuse(self, tx: Transaction, refusal: InvalidTransaction) -> bool:
+    def suits_another(self, tx: Transaction, refusal: InvalidTransaction) -> bool:
         """Whether the transaction has too little gas now, but enough under another fork. A peer may be at that fork."""
         if refusal.reason is TransactionReason.INTRINSIC_GAS_TOO_LOW:
             with suppress(InvalidTransaction):  # its signature is invalid

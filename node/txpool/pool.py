@@ -76,7 +76,6 @@ class TxPool:
     def __init__(self, config: PoolConfig, chain_id: int) -> None:
         self._config = config
         self._chain_id = chain_id
-        self.by_arrival = config.by_arrival
         self._by_hash: dict[Hash32, PooledTransaction] = {}
         self._queues: dict[Address, AccountQueue] = {}
         self._bytes = 0
@@ -164,8 +163,13 @@ class TxPool:
         base_fee = self._next.base_fee if base_fee is None else base_fee
         return best_first(snapshot, base_fee, blob_base_fee, self.by_arrival)
 
-    def can_advance(self, tx: Transaction, base_fee: int, blob_base_fee: int) -> bool:
-        """Whether the transaction is executable, and both it and its sender's first one cover these fees (wei)."""
+    @property
+    def by_arrival(self) -> bool:
+        """Whether ``candidates`` ignores the tips."""
+        return self._config.by_arrival
+
+    def covers_fees(self, tx: Transaction, base_fee: int, blob_base_fee: int) -> bool:
+        """Whether the transaction is executable, and it and its sender's first one cover these fees (wei)."""
         entry = self._by_hash.get(tx.hash)
         if entry is None or not (queue := self._queues[entry.sender]).is_executable(tx.nonce):
             return False
@@ -271,7 +275,7 @@ class TxPool:
         try:
             static = check_static(tx, spec, self._chain_id, self._next.gas_limit)
         except InvalidTransaction as refusal:
-            raise rejected_by_rules(refusal, self.forks is not None and self.forks.excuse(tx, refusal)) from refusal
+            raise rejected_by_rules(refusal, bool(self.forks and self.forks.suits_another(tx, refusal))) from refusal
         if not local and tx.max_priority_fee_per_gas < config.tip_min:
             raise PoolRejected(
                 PoolCode.UNDERPRICED,

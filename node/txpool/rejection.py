@@ -57,7 +57,7 @@ class PoolRejected(Exception):
 
 
 def rejected_by_rules(refusal: InvalidTransaction, for_other_fork: bool = False) -> PoolRejected:
-    """Turn a validity error of the execution rules into a PoolRejected."""
+    """Turn a validity error into a PoolRejected. ``for_other_fork``: its gas is enough there, so no peer is blamed."""
     return PoolRejected(PoolCode.OTHER_FORK if for_other_fork else refusal.reason, geth_message(refusal))
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import gzip
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -228,7 +229,7 @@ async def test_a_dump_does_not_change_the_state_of_the_old_head(dev: Any, rpc: A
 async def test_node_info_has_the_base_fee_gas_limit_and_order_of_the_next_block(dev: Any) -> None:
     await dev.ask("anvil_setNextBlockBaseFeePerGas", 99)
     await dev.ask("evm_setBlockGasLimit", 10**7)
-    dev.pool.by_arrival = True
+    dev.pool._config = replace(dev.pool._config, by_arrival=True)
     info = await dev.ask("anvil_nodeInfo")
     assert (info["environment"]["baseFee"], info["environment"]["gasLimit"]) == (hex(99), hex(10**7))
     assert info["transactionOrder"] == "fifo"
