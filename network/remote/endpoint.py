@@ -7,15 +7,13 @@ import json
 import random
 import ssl
 from collections.abc import Sequence
-from contextlib import suppress
 from typing import Any, Final
 
 import certifi
 
 from evmesh.network.fork_source import Source, place_of, without_secrets
-from evmesh.node.chain.pinned_facts import CallReverted
-from evmesh.node.primitives.hexadecimal import from_data
-from evmesh.node.primitives.json_rpc import EXECUTION_REVERTED, METHOD_NOT_FOUND
+from evmesh.network.remote.call_errors import call_error
+from evmesh.node.primitives.json_rpc import METHOD_NOT_FOUND
 
 Call = tuple[str, list[Any]]
 
@@ -31,7 +29,6 @@ _TRY_AGAIN: Final = (408, 425, 429, 500, 502, 503, 504)
 _METHOD_MISSING: Final = (METHOD_NOT_FOUND, -32004)
 _LIMIT_EXCEEDED: Final = (-32005, 429)
 """JSON-RPC codes for "too many requests", from servers that send them with status 200."""
-_EXECUTING: Final = ("eth_call", "eth_estimateGas", "eth_createAccessList")
 
 
 class RemoteFailed(Exception):
@@ -71,7 +68,7 @@ class Endpoint:
             await self._session.close()
 
     async def ask(self, calls: Sequence[Call]) -> list[Any]:
-        """The results, in order; a CallReverted for a revert. Raises RemoteFailed for the first call without one."""
+        """The results, in order, also those of ``call_error``. Raises RemoteFailed for the first call without one."""
         results: list[Any] = []
         for start in range(0, len(calls), BATCH_MAX):
             portion = calls[start : start + BATCH_MAX]
@@ -175,10 +172,8 @@ class Endpoint:
             words = without_secrets(str(error.get("message", "")), self._url, self._source.headers)[:WORDS_MAX]
             if _exceeds_limit(answer):
                 raise _Again(words or "too many requests")
-            # geth uses the error code of a revert only if the call has returned data
-            if method in _EXECUTING and (code == EXECUTION_REVERTED or words.lower().startswith("execution reverted")):
-                with suppress(ValueError):
-                    return CallReverted(from_data(error.get("data") or "0x"))
+            if (result := call_error(method, code, words, error.get("data"))) is not None:
+                return result
             raise RemoteFailed(self.place, method, words or f"error {code}", method_missing=code in _METHOD_MISSING)
         if not isinstance(answer, dict) or "result" not in answer:
             raise RemoteFailed(self.place, method, "the answer is no JSON-RPC")

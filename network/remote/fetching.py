@@ -11,7 +11,7 @@ from typing import Any, Final, TypeVar
 from evmesh.network.fork_source import Source
 from evmesh.network.remote.answers import Facts, WrongAnswer, calls_for, check_proof, header_of, read_answers
 from evmesh.network.remote.endpoint import Call, Endpoint, RemoteFailed
-from evmesh.node.chain.pinned_facts import CALL_BYTES_MIN, REVERTED, CallReverted, stored_as
+from evmesh.node.chain.pinned_facts import CALL_BYTES_MIN, encode_answer, stored_as
 from evmesh.node.primitives.hexadecimal import from_data
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.storage.shared_database import SharedDatabase, taking_turns
@@ -161,10 +161,7 @@ class Fetching:
                 check_proof(parameters, answer, self._root)
             if _block_in(key) >= 0 and isinstance(answer, dict):
                 self._check_ancestor(_block_in(key), answer, facts)
-            if isinstance(answer, CallReverted):
-                facts[stored_as(key)] = REVERTED + answer.output
-            else:
-                facts[stored_as(key)] = json.dumps(self._up_to_pin(answer)).encode()
+            facts[stored_as(key)] = encode_answer(self._up_to_pin(answer))
         for key, block in zip(numbers, results[last : last + len(numbers)], strict=True):
             facts[key] = self._check_ancestor(int.from_bytes(key, "big"), block, facts)
         return facts

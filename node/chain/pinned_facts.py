@@ -8,7 +8,8 @@ facts of a proposer there, and all nodes have the same ones. The length of a fac
     code hash (32)               code
     address and slot (20 + 32)   value at the slot, without leading zeros
     a call (64 and more)         the other chain's response as JSON, stored under the call's hash;
-                                 for a call that reverts, REVERTED and its output
+                                 for a call that reverts, REVERTED and its output;
+                                 for a call that halts or is invalid, FAILED and [code, message] as JSON
     CHAIN_ID                     the other chain's id, always there
 """
 
@@ -42,6 +43,7 @@ CALL_BYTES_MIN: Final = 64
 """Shorter calls are padded with spaces, so that no other fact has their length."""
 REVERTED: Final = b"!"
 """Marks the stored output of a call that has reverted. No JSON begins with this byte."""
+FAILED: Final = b"?"
 
 
 def call_fact(method: str, parameters: list[Any]) -> bytes:
@@ -64,6 +66,32 @@ class CallReverted(Exception):
     def __init__(self, output: bytes) -> None:
         super().__init__("execution reverted")
         self.output = output
+
+
+class CallFailed(Exception):
+    """A call has halted on the other chain, or is invalid there. Like a revert, this is a result."""
+
+    def __init__(self, code: int, message: str) -> None:
+        super().__init__(message)
+        self.code = code
+        self.message = message
+
+
+def encode_answer(answer: Any) -> bytes:
+    """The stored form of a call's result, which may be a CallReverted or a CallFailed."""
+    if isinstance(answer, CallReverted):
+        return REVERTED + answer.output
+    if isinstance(answer, CallFailed):
+        return FAILED + json.dumps([answer.code, answer.message]).encode()
+    return json.dumps(answer).encode()
+
+
+def _decode_answer(stored: bytes) -> Any:
+    if stored.startswith(REVERTED):
+        raise CallReverted(stored.removeprefix(REVERTED))
+    if stored.startswith(FAILED):
+        raise CallFailed(*json.loads(stored.removeprefix(FAILED)))
+    return json.loads(stored)
 
 
 class Facts(Protocol):
@@ -155,14 +183,15 @@ class PinnedFacts:
         return int.from_bytes(self._facts.get(CHAIN_ID) or b"", "big")
 
     def answer(self, method: str, parameters: list[Any]) -> Any:
-        """The other chain's response to a call about a block up to the pinned one. Raises NotHere, CallReverted."""
+        """The other chain's response to a call about a block up to the pinned one.
+
+        Raises NotHere, CallReverted, CallFailed.
+        """
         call = call_fact(method, parameters)
         value = self._facts.get(stored_as(call))
         if value is None:
             raise NotHere(call, block=self._block)
-        if value.startswith(REVERTED):
-            raise CallReverted(value.removeprefix(REVERTED))
-        return json.loads(value)
+        return _decode_answer(value)
 
     async def fetch(self, missing: NotHere) -> None:
         """Fetch the facts, also those about another pinned block. Raises CannotFetch."""

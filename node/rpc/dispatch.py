@@ -16,7 +16,7 @@ from typing import Any, Final, TypeVar
 
 import orjson
 
-from evmesh.node.chain.pinned_facts import CallReverted, CannotFetch
+from evmesh.node.chain.pinned_facts import CallFailed, CallReverted, CannotFetch
 from evmesh.node.primitives.json_rpc import INTERNAL_ERROR, INVALID_REQUEST, METHOD_NOT_FOUND, PARSE_ERROR
 from evmesh.node.primitives.kept_errors import without_frames
 from evmesh.node.rpc.backend import RpcLimits
@@ -336,6 +336,8 @@ class Dispatcher:
             return refused(str(error))
         if isinstance(error, CallReverted):
             return execution_reverted(error.output)
+        if isinstance(error, CallFailed):
+            return RpcError(error.code, error.message)
         # a bug in one method must not stop the server
         self._log.error("rpc method failed", method=method.name, error=f"{type(error).__name__}: {error}")
         return RpcError(INTERNAL_ERROR, "internal error")

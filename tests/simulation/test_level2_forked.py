@@ -106,16 +106,18 @@ def test_a_program_uses_forked_contracts_in_virtual_time(origin, evmesh_start, t
 
 
 @pytest.mark.parametrize("on", ["simulator", "processes"])
-def test_a_call_that_reverts_in_an_older_block_has_the_other_chains_error(origin, evmesh_start, tmp_path, on):
+def test_a_call_that_fails_in_an_older_block_has_the_other_chains_error(origin, evmesh_start, tmp_path, on):
     pinned, reverter = origin[0].block_number(), "0x" + "ab" * 20
     settings = {"fork_url": origin[0].url, "fork_block_number": pinned, "fork_cache": str(tmp_path)}
-    calls = [{"data": "0x5f5ffd"}, {"data": f"0x73{reverter[2:]}5f5260205ffd"}]  # without and with data
+    calls = [{"data": "0x5f5ffd"}, {"data": f"0x73{reverter[2:]}5f5260205ffd"}]  # reverts without and with data
+    calls += [{"data": code} for code in ("0xfe", "0x01", "0x5f56", "0x5b5f56", "0x60ef5f5360015ff3")]  # halts
+    calls += [{"from": reverter, "to": reverter, "value": "0x1"}]  # an invalid transaction
 
     def errors(node):
         found = []
         for method, call in itertools.product(("eth_call", "eth_estimateGas"), calls):
             with pytest.raises(RpcError) as error:
-                node.rpc(method, call, hex(pinned))
+                node.rpc(method, {**call, "gas": hex(100_000)}, hex(pinned))
             found.append((error.value.code, error.value.message, error.value.data))
         return found
 
