@@ -42,6 +42,7 @@ FILLING_SECONDS: Final = 0.15
 """The time for the other program to add transactions to a requested block."""
 BEHIND_SLOTS: Final = 4
 SILENT: Final = "does not answer"
+CATCHING_UP: Final = "is catching up: {} blocks to go"
 REFUSED: Final = "REFUSED_BY_EXECUTION_CLIENT"
 
 
@@ -238,19 +239,32 @@ class DrivenChain:
 
     async def _feed(self, header: Header) -> None:
         """Send the missing ancestors to the other program, oldest first."""
-        missing: list[Block] = []
+        missing: list[Hash32] = []  # not the blocks: a long chain does not fit into memory
         cursor = header
         while await self._client.call("eth_getBlockByHash", to_data(cursor.parent_hash), False) is None:
-            parent = self._chain.block_by_hash(cursor.parent_hash)
-            if parent is None or parent.number == 0:
+            if cursor.parent_hash == self._chain.genesis_hash:
                 raise Refused("it does not know this network's genesis block: start it with the network's genesis file")
-            missing.append(parent)
-            cursor = parent.header
-        for done, block in enumerate(reversed(missing)):
-            self._note(f"is catching up: {len(missing) - done} blocks to go")
+            if cursor.number <= self._chain.blocks_from:
+                raise Refused(
+                    f"it lacks block {cursor.number - 1}, and so does this node after fast sync: "
+                    "restart this node with --lose-disk --sync full"
+                )
+            missing.append(cursor.parent_hash)
+            cursor = self._stored(cursor.parent_hash).header
+        if missing:
+            self._note(CATCHING_UP.format(len(missing)))
+        while missing:
+            self._problem = CATCHING_UP.format(len(missing))  # without a log line for each block
+            block = self._stored(missing.pop())
             status, problem = await self._hand_over(block)
             if status is not Status.VALID:
                 raise Refused(f"it says {status.value} to block {block.number}, whose parent it has: {problem}")
+
+    def _stored(self, block_hash: Hash32) -> Block:
+        block = self._chain.block_by_hash(block_hash)
+        if block is None:  # finality has ruled out its branch in the meantime
+            raise Refused(f"it lacks block {to_data(block_hash)}, which this node has dropped")
+        return block
 
     async def build_payload(
         self, parent_hash: Hash32, attributes: PayloadAttributes, candidates: Sequence[Transaction], deadline_ms: int

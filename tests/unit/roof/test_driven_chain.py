@@ -60,7 +60,8 @@ class Pair:
         folder.mkdir()
         (folder / "genesis.json").write_text(json.dumps(document))
         self.runtime = system_runtime()
-        log = Log(self.runtime.clock, "n", write=lambda line: None)
+        self.lines = []
+        log = Log(self.runtime.clock, "n", write=self.lines.append)
         self.chain = Chain(MemoryDatabase(), genesis_from_json(document), Interpreter(), self.runtime, log)
         self.pool = TxPool(PoolConfig(), self.chain.chain_id)
         follow_head(self.pool, self.chain, NewHead(self.chain.head, (), ()))
@@ -124,6 +125,20 @@ async def test_a_client_that_is_behind_gets_what_it_lacks(pair):
     assert (await pair.driven.new_payload(newest)).valid
     assert pair.other.header_by_hash(newest.hash) is not None
     assert pair.problem == ""
+    assert sum("is catching up" in line for line in pair.lines) == 1
+
+
+async def test_a_client_that_lacks_blocks_from_before_fast_sync_is_named(pair, monkeypatch):
+    for _ in range(3):
+        await pair.choose(await pair.own())
+    first, block_by_hash = pair.chain.header_by_number(1).hash, pair.chain.block_by_hash
+    monkeypatch.setattr(pair.chain, "_blocks_from", 2)
+    monkeypatch.setattr(pair.chain, "block_by_hash", lambda wanted: None if wanted == first else block_by_hash(wanted))
+    waiting = asyncio.ensure_future(pair.driven.new_payload(await pair.own()))
+    while not (pair.problem or waiting.done()):
+        await asyncio.wait([waiting], timeout=0.01)
+    waiting.cancel()
+    assert "it lacks block 1, and so does this node after fast sync" in pair.problem
 
 
 async def test_a_silent_client_is_asked_again(pair, monkeypatch):
