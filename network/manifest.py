@@ -72,6 +72,7 @@ from evmesh.node.primitives.scalars import ETHER, Address
 from evmesh.node.types.engines import BFT, ENGINES, INSTANT, ONLY_EVMESH, POS
 
 MANIFEST_BYTES_MAX: Final = 1024 * 1024
+GENESIS_FILE: Final = "genesis.json"
 DEFAULT_HARDFORK: Final = "bpo2"
 """The fork of mainnet at the release: Osaka with its blob parameter forks."""
 
@@ -202,6 +203,8 @@ class Manifest:
 
         The default engine is bft if pos cannot have the block time, and for development networks (one node: instant).
         """
+        if self.genesis is None and (genesis := genesis_beside(self.jwt_secret)):
+            return replace(self, genesis=genesis).checked()
         engine = ENGINES[self.consensus]
         too_fast = self.block_time < engine.block_time_ms_min
         too_slow = self.block_time > engine.block_time_ms_max
@@ -287,6 +290,12 @@ class Manifest:
                 "a client of its own needs this network's genesis file and a secret before the network starts",
                 "evmesh provision --external FOLDER writes both; then: --jwt-secret FOLDER/jwt.hex",
             )
+
+
+def genesis_beside(secret: Path | None) -> Path | None:
+    """The genesis file that ``evmesh provision --external`` has written next to a client's secret, if it exists."""
+    file = None if secret is None else secret.parent / GENESIS_FILE
+    return file if file is not None and file.exists() else None
 
 
 def check_sync(sync: str, engine: str, dev: bool) -> None:

@@ -30,7 +30,7 @@ from evmesh.network.cluster.run_directory import (
 )
 from evmesh.network.failures import BadInput, Busy
 from evmesh.network.hardfork import parse_hardfork
-from evmesh.network.manifest import Manifest
+from evmesh.network.manifest import GENESIS_FILE, Manifest
 from evmesh.network.user_files import number_of
 from evmesh.node.config import RpcSettings
 from evmesh.node.execution.fees import INITIAL_BASE_FEE
@@ -40,7 +40,6 @@ from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Address
 
 SEED_BYTES: Final = 32
-GENESIS_FILE: Final = "genesis.json"
 JWT_FILE: Final = "jwt.hex"
 PAGE_PORTS_TRIED: Final = 100
 DEV_CALL_GAS_MAX: Final = 10**9

@@ -226,7 +226,8 @@ def provision(
 
 def _provision_external(manifest: Manifest, folder: Path, out: Output) -> None:
     # not at the top: it loads the code for keys, which the other commands do not need
-    from evmesh.network.provision import GENESIS_FILE, JWT_FILE, write_external
+    from evmesh.network.manifest import GENESIS_FILE
+    from evmesh.network.provision import JWT_FILE, write_external
 
     if manifest.genesis is not None:
         raise BadInput("--external writes a genesis file, so it takes none", "leave --genesis away")

@@ -23,8 +23,8 @@ from evmesh.network.cluster.supervisor import Supervisor
 from evmesh.network.cluster.warm_server import WarmServer
 from evmesh.network.failures import EXIT_INTERRUPTED, BadInput, Busy, Disagreement, Failure
 from evmesh.network.fork_source import Source
-from evmesh.network.manifest import Manifest, load_manifest
-from evmesh.network.provision import GENESIS_FILE, begin, choose_page, free_page_port, funded_accounts, genesis_balances
+from evmesh.network.manifest import Manifest, genesis_beside, load_manifest
+from evmesh.network.provision import begin, choose_page, free_page_port, funded_accounts, genesis_balances
 from evmesh.node.evm.native import choice
 from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.runtime.platform import processes
@@ -204,10 +204,8 @@ def _stop(supervisor: Supervisor, out: Output, kept: bool) -> None:
 
 def _manifest(manifest_file: Path | None, given: dict[str, Any]) -> Manifest:
     manifest = load_manifest(manifest_file) if manifest_file is not None else Manifest()
-    secret: Path | None = given.get("jwt_secret")
-    beside = None if secret is None else secret.with_name(GENESIS_FILE)
-    if beside is not None and beside.exists() and "genesis" not in given:
-        given = {**given, "genesis": beside}  # evmesh provision --external has written both
+    if genesis := genesis_beside(given.get("jwt_secret")):
+        given = {"genesis": genesis, **given}  # like all options, it replaces the value in the manifest
     return manifest.with_values(given, "command line").checked()
 
 

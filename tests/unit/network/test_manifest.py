@@ -124,3 +124,16 @@ def test_blocks_above_a_minute_are_made_by_bft_unless_pos_was_asked_for():
 def test_what_belongs_to_one_engine_is_refused_by_the_others(document, words):
     with pytest.raises(BadInput, match=words):
         parse_manifest(document, "test", HERE).checked()
+
+
+def test_the_genesis_file_next_to_a_clients_secret_is_the_default(tmp_path):
+    settings = {"client": ["n3=http://127.0.0.1:8551"], "jwt_secret": "jwt.hex"}
+
+    def genesis(**more):
+        return parse_manifest({"network": settings | more}, "evmesh.toml", tmp_path).checked().genesis
+
+    with pytest.raises(BadInput, match="needs this network's genesis file"):
+        genesis()
+    (tmp_path / "genesis.json").touch()
+    assert genesis() == tmp_path / "genesis.json"
+    assert genesis(genesis="other.json") == tmp_path / "other.json"
