@@ -19,7 +19,7 @@ from evmesh.network.cli.output import Output
 from evmesh.network.cli.setting_options import setting_options
 from evmesh.network.cluster import port_holders, ports, run_directory
 from evmesh.network.failures import BadInput, Failure, system_error_in_words
-from evmesh.network.manifest import Manifest
+from evmesh.network.manifest import GENESIS_FILE, Manifest
 from evmesh.node.evm.native import choice, elf, object_file
 from evmesh.node.runtime.platform import chosen, limits
 from evmesh.node.runtime.platform.file_systems import remote_file_system
@@ -226,7 +226,6 @@ def provision(
 
 def _provision_external(manifest: Manifest, folder: Path, out: Output) -> None:
     # not at the top: it loads the code for keys, which the other commands do not need
-    from evmesh.network.manifest import GENESIS_FILE
     from evmesh.network.provision import JWT_FILE, write_external
 
     if manifest.genesis is not None:

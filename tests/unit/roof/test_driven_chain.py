@@ -135,8 +135,8 @@ async def test_a_client_that_lacks_blocks_from_before_fast_sync_is_named(pair, m
     monkeypatch.setattr(pair.chain, "_blocks_from", 2)
     monkeypatch.setattr(pair.chain, "block_by_hash", lambda wanted: None if wanted == first else block_by_hash(wanted))
     waiting = asyncio.ensure_future(pair.driven.new_payload(await pair.own()))
-    while not (pair.problem or waiting.done()):
-        await asyncio.wait([waiting], timeout=0.01)
+    while not (pair.problem or waiting.done()):  # noqa: ASYNC110 (the chain has no event for it)
+        await asyncio.sleep(0.01)
     waiting.cancel()
     assert "it lacks block 1, and so does this node after fast sync" in pair.problem
 
