@@ -132,6 +132,8 @@ def make_replay(
     if block.number == chain.first_number:
         raise refused("genesis is not traceable")
     parent = chain.header_by_hash(block.header.parent_hash)
+    if parent is None and 0 < block.number <= chain.blocks_from:
+        raise refused(f"the state before block {block.number} is not available: this node joined by fast sync")
     if parent is None:
         raise refused(f"parent {to_data(block.header.parent_hash)} not found")
     if block.number != parent.number + 1:

@@ -41,3 +41,13 @@ async def test_logs_of_blocks_that_never_came_are_refused_and_not_left_out(devne
         assert error["message"] == "blocks below 4 are not available: this node joined by fast sync"
     for first, last in (("0x4", "latest"), ("0x0", "0x0")):
         assert await devnet.ask("eth_getLogs", {"fromBlock": first, "toBlock": last}) == []
+
+
+async def test_a_trace_of_the_oldest_block_after_fast_sync_names_the_state(devnet: Any, monkeypatch: Any) -> None:
+    await devnet.mine()
+    await devnet.mine()
+    missing, header_by_hash = devnet.chain.head.parent_hash, devnet.chain.header_by_hash
+    monkeypatch.setattr(devnet.chain, "_blocks_from", 2)
+    monkeypatch.setattr(devnet.chain, "header_by_hash", lambda key: None if key == missing else header_by_hash(key))
+    error = await devnet.error("debug_traceBlockByNumber", "0x2")
+    assert error["message"] == "the state before block 2 is not available: this node joined by fast sync"
