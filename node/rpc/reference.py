@@ -114,6 +114,7 @@ def rendered() -> str:
     lines += ["## On a WebSocket only", "", *_table(subscriptions.METHODS.values())]
     topics = ", ".join(f"`{topic.value}`" for topic in subscriptions.Topic)
     lines.append(f"Topics: {topics}. The node closes the connection of a client that reads too slowly (code 1013).")
+    lines += ["", "Subscriptions and filters report a transaction when it enters the pool, even behind a nonce gap."]
     lines += ["", "## engine", "", _ENGINE, *_table(engine.METHODS.values())]
     return "\n".join(lines).rstrip("\n") + "\n"
 
