@@ -37,6 +37,8 @@ INVALID_FORKCHOICE: Final = -38002
 WAITING_BYTES_MAX: Final = 128 * 1024 * 1024
 """The maximum for payloads whose parent is missing. The oldest are dropped; the consensus client sends them again."""
 INVALID_KEPT: Final = 1_024
+WARNED_KEPT: Final = 1_024
+"""Twice the number of blob transactions that fit into the pool, so that each is logged once."""
 BUILDS_MAX: Final = 10
 """The same as in geth."""
 FILLING_MS: Final = 400
@@ -100,6 +102,7 @@ class EngineDesk:
         self._waiting: BoundedCache[Hash32, Block] = BoundedCache(WAITING_BYTES_MAX, _size)
         self._invalid: BoundedCache[Hash32, Answer] = BoundedCache(INVALID_KEPT)
         self._builds: dict[bytes, Build] = {}
+        self._warned: BoundedCache[Hash32, bool] = BoundedCache(WARNED_KEPT)
 
     def close(self) -> None:
         """Stop all builds."""
@@ -274,9 +277,16 @@ class EngineDesk:
             if tx.type == BLOB:
                 sidecar = self._pool.sidecar(tx.hash)
                 if sidecar is None or bool(sidecar.version) != cells:
+                    self._warn_of_proofs(tx, cells)
                     continue
                 build.sidecars[tx.hash] = sidecar
             yield tx
+
+    def _warn_of_proofs(self, tx: Transaction, cells: bool) -> None:
+        if self._warned.get(tx.hash) is None:
+            self._warned.put(tx.hash, True)
+            why = "its sidecar has the proofs of another fork"
+            self.backend.log.warning("blob transaction left out", tx=tx.hash, why=why, needed_version=int(cells))
 
 
 def proves_cells(spec: Spec) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from evmesh.network.load.constant_blobs import constant_sidecar, hashes_of
 from evmesh.node.rpc import engine_desk
 from evmesh.node.rpc.engine_port import EnginePort
 from evmesh.node.rpc.payloads import read_payload
@@ -113,6 +114,21 @@ async def test_one_builds_and_another_follows(clients, rpc, fork):
         assert theirs.net.chain.head.number == height
         assert theirs.net.chain.finalized.number == height - 1
     assert (ours.net.chain.head.slot_number is not None) == (fork == "amsterdam")
+
+
+@pytest.mark.parametrize(("fork", "version"), [("prague", 0), ("osaka", 1)])
+async def test_blobs_with_the_proofs_of_another_fork_are_left_out_with_one_warning(clients, fork, version):
+    (client,) = clients(fork)
+    sent = []
+    for sidecar in (constant_sidecar(1, version=version), constant_sidecar(2, version=1 - version)):
+        sent.append(client.net.signed(type=3, max_fee_per_blob_gas=10, blob_versioned_hashes=hashes_of(sidecar)))
+        client.net.pool.add(sent[-1], local=True, sidecar=sidecar)
+    for recipient in (RECIPIENT, "0x" + "dd" * 20):
+        built = await client.build(suggestedFeeRecipient=recipient)
+        assert built["executionPayload"]["transactions"] == ["0x" + sent[0].encode().hex()]
+    (warning,) = [line for line in client.net.lines if "blob transaction left out" in line]
+    assert sent[1].hash.hex()[:4] in warning
+    assert f"needed_version={version}" in warning
 
 
 async def test_payloads_that_come_before_their_parents(clients):
