@@ -58,6 +58,7 @@ class Order:
     value: int = 0
     data: bytes = b""
     blob: int | None = None
+    sidecar_version: int = 1
 
 
 Draw = Callable[[random.Random, Sequence[Account]], Order]
@@ -101,10 +102,10 @@ def deploys() -> Draw:
     return lambda chance, senders: Order(None, COUNTER_GAS, 0, code)
 
 
-def blobs() -> Draw:
+def blobs(sidecar_version: int = 1) -> Draw:
     """Send a blob."""
     return lambda chance, senders: Order(
-        chance.choice(senders).address, 21_000, 0, b"", 1 + chance.randrange(BLOB_VALUES)
+        chance.choice(senders).address, 21_000, 0, b"", 1 + chance.randrange(BLOB_VALUES), sidecar_version
     )
 
 
@@ -116,7 +117,7 @@ def signed(order: Order, sender: Account, nonce: int, chain_id: int, fees: Fees)
     made = build(sender, chain_id, nonce, fees, order.gas, order.to, order.value, order.data)
     if order.blob is None:
         return made.hash, made.encode()
-    sidecar = constant_sidecar(order.blob)
+    sidecar = constant_sidecar(order.blob, version=order.sidecar_version)
     with_blob = replace(
         made, type=BLOB, max_fee_per_blob_gas=BLOB_FEE, blob_versioned_hashes=hashes_of(sidecar)
     ).signed_by(sender.private_key)
@@ -184,8 +185,15 @@ class Stage:
             return contention(self._deploy("Counter", []))
         if kind == "compute":
             return compute(self._deploy("Work", []))
-        plain: Mapping[str, Callable[[], Draw]] = {"transfers": transfers, "deploys": deploys, "blobs": blobs}
+        if kind == "blobs":
+            return blobs(self._sidecar_version())
+        plain: Mapping[str, Callable[[], Draw]] = {"transfers": transfers, "deploys": deploys}
         return plain[kind]()
+
+    def _sidecar_version(self) -> int:
+        """Execution clients only include blobs with the proofs of their fork. Cell proofs came with P256VERIFY."""
+        fork = self._client.call("eth_config")["current"]
+        return int(fork is not None and "P256VERIFY" in fork["precompiles"])
 
     def wait_for_other_nodes(self) -> list[str]:
         """Wait until all nodes have the blocks with the setup. Returns the nodes that do not get them in time."""

@@ -8,6 +8,7 @@ import os
 import shutil
 import subprocess
 import sys
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -135,6 +136,15 @@ def test_evmesh_executes_for_evmesh(shell, client):
     finally:
         cluster.close()
         shell.run("down", cluster.name, "--remove", "--timeout", "3")
+
+
+def test_a_client_before_osaka_includes_the_blobs_of_a_load(shell, client):
+    other = client("--hardfork", "prague")
+    other.start_evmesh()
+    settings = ("--nodes", "1", "--client", f"n0={other.url}", "--jwt-secret", str(other.folder / "jwt.hex"))
+    with closing(shell.up(*settings, block_time=1)) as network:
+        report = network.json("load", "blobs", "--rate", "2", "--for", "1s", "--senders", "2")
+    assert (report["sent"], report["final"]) == (2, 2)
 
 
 def _live_through_faults(cluster, other, start, per_block, cells):
