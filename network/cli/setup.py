@@ -224,6 +224,17 @@ def provision(
     out.document({"folder": str(folder), "chain_id": network.chain_id, "nodes": [node.name for node in network.nodes]})
 
 
+def _options_outside_genesis(manifest: Manifest) -> list[str]:
+    """The given options that ``up`` needs again, because another client's genesis file does not have them."""
+    values = {
+        "nodes": manifest.nodes,
+        "block_time": f"{manifest.block_time / 1000:g}",
+        "log_level": manifest.log_level,
+        "log_format": manifest.log_format,
+    }
+    return [f"--{key.replace('_', '-')} {value}" for key, value in values.items() if key in manifest.given]
+
+
 def _provision_external(manifest: Manifest, folder: Path, out: Output) -> None:
     # not at the top: it loads the code for keys, which the other commands do not need
     from evmesh.network.provision import JWT_FILE, write_external
@@ -241,7 +252,8 @@ def _provision_external(manifest: Manifest, folder: Path, out: Output) -> None:
         f"--authrpc-port {port} --jwt-secret {secret}"
     )
     out.line("then the network:")
-    out.line(f"  evmesh up --client n3=http://127.0.0.1:{port} --jwt-secret {secret}")
+    client = f"--client {manifest.node_names()[-1]}=http://127.0.0.1:{port} --jwt-secret {secret}"
+    out.line(" ".join(("  evmesh up", *_options_outside_genesis(manifest), client)))
     out.document(
         {
             "folder": str(folder),

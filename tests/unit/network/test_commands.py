@@ -175,6 +175,11 @@ def test_provisioning_for_containers(capsys, tmp_path):
     assert json.loads(out)["nodes"] == ["n0", "n1", "n2"]
 
 
+def test_the_command_for_another_client_has_the_settings_that_its_genesis_file_lacks(capsys, tmp_path):
+    _, out, _ = outcome(capsys, "provision", "--external", str(tmp_path), "--nodes", "2", "--block-time", "2")
+    assert "evmesh up --nodes 2 --block-time 2 --client n1=" in out
+
+
 def test_version_and_completion(capsys):
     assert outcome(capsys, "version")[1].startswith("evmesh 0.")
     assert "_EVMESH_COMPLETE" in outcome(capsys, "completion", "bash")[1]
