@@ -24,6 +24,7 @@ from evmesh.network.wallet import (
     TOKEN_GAS,
     Fees,
     build,
+    check_deployable,
     send_in_turn,
     suggest_fees,
     wait_included,
@@ -111,6 +112,7 @@ class Demo:
     def _deploy(self, fees: Fees, nonces: dict[Address, int], timeout: float) -> Address:
         deployer = self._accounts[0]
         data = self._token.creation_data([SUPPLY])
+        check_deployable(self._clients[0], data)
         transaction = build(deployer, self._chain_id, _take(nonces, deployer), fees, TOKEN_GAS, None, data=data)
         transaction_hash = self._clients[0].send_raw(transaction.encode())
         inclusion = wait_included(self._clients[0], transaction_hash, timeout)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Sequence
 from itertools import cycle
@@ -19,6 +20,8 @@ from evmesh.node.types.transactions import FEE_MARKET, Transaction
 
 POLL_SECONDS: Final = 0.02
 DEFAULT_TIP: Final = GWEI
+_LATER_OPCODE: Final = re.compile(r"invalid opcode: (?!INVALID)([A-Z][A-Z0-9]*)")
+"""The error only has a name for a byte that is an instruction in some fork."""
 TRANSFER_GAS_LIMIT: Final = 210_000
 """Enough for ether to any account without code, also to one that is new, under the rules of every fork (EIP-8037)."""
 SLOT_GAS: Final = 250_000
@@ -82,12 +85,27 @@ def estimate_gas(
 
 
 def reverted(error: RpcError, abi: Sequence[dict[str, Any]]) -> Failure:
-    """A revert as a Failure with its reason; other errors unchanged."""
+    """A revert as a Failure with its reason. Other errors stay, and get a hint if the fork causes them."""
     data = error.revert_data
     if data is None:
+        error.hint = _fork_hint(error) or error.hint
         return error
     reason = explain_revert(data, abi)
     return Failure(f"execution reverted: {reason}", "", reason=reason, data=to_data(data))
+
+
+def check_deployable(client: NodeClient, creation_data: bytes) -> None:
+    """Raise Failure if a contract's constructor needs an instruction that the network's fork does not have."""
+    try:
+        client.simulate(call_request(None, creation_data), "pending")
+    except RpcError as error:
+        if hint := _fork_hint(error):
+            raise Failure(f"a contract cannot be deployed: {error.message}", hint) from None
+
+
+def _fork_hint(error: RpcError) -> str:
+    found = _LATER_OPCODE.fullmatch(error.message)
+    return f"this network's fork has no {found[1]}; start a network with a later --hardfork" if found else ""
 
 
 @frozen

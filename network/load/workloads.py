@@ -11,7 +11,7 @@ blobs        a transaction with one blob (EIP-4844), which the pool must check
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 from typing import Final
@@ -23,7 +23,7 @@ from evmesh.network.cluster.observer import WAIT_SECONDS
 from evmesh.network.failures import Failure
 from evmesh.network.load.constant_blobs import constant_sidecar, hashes_of
 from evmesh.network.load.contracts import bundled
-from evmesh.network.wallet import SLOT_GAS, TOKEN_GAS, TRANSFER_GAS_LIMIT, Fees, build, wait_included
+from evmesh.network.wallet import SLOT_GAS, TOKEN_GAS, TRANSFER_GAS_LIMIT, Fees, build, check_deployable, wait_included
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import ETHER, GWEI, Address
 from evmesh.node.types.blobs import encode_wrapped
@@ -187,8 +187,11 @@ class Stage:
             return compute(self._deploy("Work", []))
         if kind == "blobs":
             return blobs(self._sidecar_version())
-        plain: Mapping[str, Callable[[], Draw]] = {"transfers": transfers, "deploys": deploys}
-        return plain[kind]()
+        if kind == "deploys":
+            check_deployable(self._client, bundled("Counter").creation_data())
+            return deploys()
+        assert kind == "transfers", "the caller has checked the kind"
+        return transfers()
 
     def _sidecar_version(self) -> int:
         """Execution clients only include blobs with the proofs of their fork. Cell proofs came with P256VERIFY."""
@@ -203,7 +206,9 @@ class Stage:
         return [node.name for node, answer in zip(self._clients, answers, strict=True) if isinstance(answer, Failure)]
 
     def _deploy(self, name: str, arguments: Sequence[object]) -> Address:
-        sent = self._send(self._rich[0], None, TOKEN_GAS, 0, bundled(name).creation_data(arguments))
+        data = bundled(name).creation_data(arguments)
+        check_deployable(self._client, data)
+        sent = self._send(self._rich[0], None, TOKEN_GAS, 0, data)
         self._wait([sent])
         receipt = self._client.receipt(sent)
         assert receipt is not None, "it was waited for"

@@ -103,6 +103,8 @@ def test_blocks_that_are_too_small_for_a_contract_are_named_as_the_cause(shell, 
         ("--gas-limit=5000000", "compute", "a higher --gas-limit"),
         ("--balance=2", "compute", "a higher --balance"),
         ("--hardfork=shanghai", "blobs", "a later --hardfork"),
+        ("--hardfork=paris", "token", "a later --hardfork"),
+        ("--hardfork=paris", "deploys", "a later --hardfork"),
     ],
 )
 def test_the_hint_for_refused_transactions_fits_their_reason(shell, setting, kind, hint):
