@@ -192,6 +192,7 @@ class DrivenChain:
                     continue
                 if status in (Status.VALID, Status.INVALID) or not ours.valid:
                     return status, problem
+                await self._check_finalized(block)
                 await self._make_head(block)
                 raise Refused(f"it says {status.value} to a block whose parent it has")
             except InvalidBlock:
@@ -202,6 +203,20 @@ class DrivenChain:
             except Refused as error:
                 self._note(f"does not execute block {block.number}: {error}")
                 await asyncio.sleep(RETRY_SECONDS)
+
+    async def _check_finalized(self, block: Block) -> None:
+        """Raise Refused if the other program has finalized another block at this height.
+
+        Networks from one genesis file have the same genesis block, so it may still have the chain of an earlier one.
+        """
+        try:
+            final = await self._client.call("eth_getBlockByNumber", "finalized", False)
+            theirs = await self._client.call("eth_getBlockByNumber", hex(block.number), False)
+            number, same = int(final["number"], 16), theirs["hash"] == to_data(block.hash)
+        except (Refused, LookupError, TypeError, ValueError):  # it lacks one of these blocks
+            return
+        if number >= block.number and not same:
+            raise Refused(f"it has finalized another chain up to block {number}: start it with an empty data folder")
 
     async def _make_head(self, block: Block) -> None:
         """Make a block the other program's head before its status is known, as the specification allows.

@@ -92,6 +92,14 @@ class Pair:
         deadline = self.runtime.clock.monotonic_ms() + 1000
         return (await self.chain.build_payload(self.chain.head.hash, self.attributes(timestamp), [], deadline)).block
 
+    async def problem_with(self, block):
+        """The first problem while the client does not execute this block."""
+        waiting = asyncio.ensure_future(self.driven.new_payload(block))
+        while not (self.problem or waiting.done()):  # noqa: ASYNC110 (the chain has no event for it)
+            await asyncio.sleep(0.01)
+        waiting.cancel()
+        return self.problem
+
     async def choose(self, block):
         await self.driven.forkchoice_updated(block.hash, block.hash, self.chain.genesis_hash, {block.hash: b""})
 
@@ -134,11 +142,14 @@ async def test_a_client_that_lacks_blocks_from_before_fast_sync_is_named(pair, m
     first, block_by_hash = pair.chain.header_by_number(1).hash, pair.chain.block_by_hash
     monkeypatch.setattr(pair.chain, "_blocks_from", 2)
     monkeypatch.setattr(pair.chain, "block_by_hash", lambda wanted: None if wanted == first else block_by_hash(wanted))
-    waiting = asyncio.ensure_future(pair.driven.new_payload(await pair.own()))
-    while not (pair.problem or waiting.done()):  # noqa: ASYNC110 (the chain has no event for it)
-        await asyncio.sleep(0.01)
-    waiting.cancel()
-    assert "it lacks block 1, and so does this node after fast sync" in pair.problem
+    assert "it lacks block 1, and so does this node after fast sync" in await pair.problem_with(await pair.own())
+
+
+async def test_a_client_with_the_final_blocks_of_an_earlier_network_is_named(pair):
+    earlier = await pair.own(timestamp=2000)
+    assert (await pair.driven.new_payload(earlier)).valid
+    await pair.other.forkchoice_updated(earlier.hash, earlier.hash, earlier.hash, {earlier.hash: b""})
+    assert "it has finalized another chain up to block 1" in await pair.problem_with(await pair.own())
 
 
 async def test_a_silent_client_is_asked_again(pair, monkeypatch):
