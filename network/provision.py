@@ -372,16 +372,21 @@ def read_secret(path: Path) -> bytes:
 
 
 def write_external(manifest: Manifest, folder: Path) -> dict[str, Any]:
-    """What a client of its own is started with: a genesis file without our validators, and a secret. Returns the first.
+    """Write the files for another client: a secret, and a genesis file without our validators, which is returned.
 
-    A secret that is there already stays. Raises BadInput or OSError.
+    An existing secret stays. So does a genesis file with the same settings, because a client's database only opens with
+    its own genesis block. Raises BadInput or OSError.
     """
     folder.mkdir(parents=True, exist_ok=True)
     document = genesis.build_genesis(manifest, funded_accounts(manifest), (), int(time.time()))
     del document["config"]["evmesh"]
-    write_json(folder / GENESIS_FILE, document)
     with contextlib.suppress(FileExistsError):
         write_key(folder / JWT_FILE, secrets.token_bytes(SEED_BYTES))
+    with contextlib.suppress(BadInput):  # the file is missing or damaged
+        existing = genesis.read_genesis(folder / GENESIS_FILE)
+        if existing == document | {"timestamp": existing.get("timestamp")}:
+            return existing
+    write_json(folder / GENESIS_FILE, document)
     return document
 
 

@@ -187,7 +187,8 @@ def provision(
     """Write configuration, keys and genesis for nodes in containers, or for another client.
 
     Nodes find each other by name (n0, n1, … or evmesh-0.evmesh, …) and listen on 8545 and 30303. Existing keys and
-    genesis are not changed, so this can run before each start.
+    genesis are not changed, so this can run before each start. Only --external replaces a genesis file that has other
+    settings.
     """
     # not at the top: it loads the code for keys, which the other commands do not need
     from evmesh.network.containers import IMAGE, provision_compose, provision_kubernetes

@@ -180,6 +180,17 @@ def test_the_command_for_another_client_has_the_settings_that_its_genesis_file_l
     assert "evmesh up --nodes 2 --block-time 2 --client n1=" in out
 
 
+def test_another_clients_genesis_file_only_changes_with_the_settings(capsys, tmp_path):
+    file = tmp_path / "genesis.json"
+    outcome(capsys, "provision", "--external", str(tmp_path))
+    earlier = json.dumps(json.loads(file.read_text()) | {"timestamp": "0x5"})
+    file.write_text(earlier)
+    outcome(capsys, "provision", "--external", str(tmp_path))
+    assert file.read_text() == earlier
+    outcome(capsys, "provision", "--external", str(tmp_path), "--chain-id", "5")
+    assert json.loads(file.read_text())["config"]["chainId"] == 5
+
+
 def test_version_and_completion(capsys):
     assert outcome(capsys, "version")[1].startswith("evmesh 0.")
     assert "_EVMESH_COMPLETE" in outcome(capsys, "completion", "bash")[1]
