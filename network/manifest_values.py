@@ -11,7 +11,7 @@ from evmesh.network.amounts import parse_ether
 from evmesh.network.cluster.run_directory import check_name
 from evmesh.network.failures import BadInput, nearest
 from evmesh.network.fork_source import read_header, read_url
-from evmesh.node.config import POOL_ORDERS, SYNC_MODES
+from evmesh.node.config import POOL_ORDERS, SYNC_MODES, client_url_problem
 from evmesh.node.evm.native.choice import OF_FORMAT_1
 from evmesh.node.primitives.scalars import Address
 from evmesh.node.rpc.host_check import HOST_NAME_HINT, is_host_pattern
@@ -111,10 +111,13 @@ def _fund(value: object) -> tuple[tuple[Address, int], ...]:
 
 def _clients(value: object) -> tuple[tuple[str, str], ...]:
     found: dict[str, str] = {}
+    example = "for example n3=http://127.0.0.1:8551"
     for entry in _several(value):
         name, separator, url = _text(entry).partition("=")
-        if not separator or not name or not url.startswith("http://"):
-            raise BadInput(f"{entry!r} is not of the form NODE=URL", "for example n3=http://127.0.0.1:8551")
+        if not separator or not name:
+            raise BadInput("an entry is not of the form NODE=URL", example)
+        if problem := client_url_problem(url):
+            raise BadInput(f"the URL {problem}", example)
         if name in found:
             raise BadInput(f"{name} has two clients")
         found[name] = url

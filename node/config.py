@@ -149,6 +149,15 @@ _SECTIONS: Final[Mapping[str, type]] = {
 }
 
 
+def client_url_problem(url: str) -> str:
+    """Why a node cannot use this URL of an execution client; empty if it can. The text never has the URL."""
+    if not url.startswith("http://"):
+        return "must begin with http://"
+    if "@" in url.split("/")[2]:
+        return "must not have a user name or password, because the node logs in with a JWT"
+    return ""
+
+
 def load_config(path: Path) -> NodeConfig:
     """Read a node's file. Relative paths in it are relative to the file. Raises ConfigError."""
     try:
@@ -227,8 +236,8 @@ def _checked(config: NodeConfig, origin: str, base: Path | None) -> NodeConfig:
             raise ConfigError(f"{origin}: p2p.{name}: {error}") from None
     if len(config.consensus.extra_data.encode()) > EXTRA_DATA_MAX:
         raise ConfigError(f"{origin}: consensus.extra_data: at most {EXTRA_DATA_MAX} bytes fit into a header")
-    if config.execution.url and not config.execution.url.startswith("http://"):
-        raise ConfigError(f"{origin}: execution.url: {config.execution.url!r} is not an http:// address")
+    if config.execution.url and (problem := client_url_problem(config.execution.url)):
+        raise ConfigError(f"{origin}: execution.url: {problem}")
     if bool(config.execution.url) != bool(config.execution.jwt_secret_file):
         raise ConfigError(f"{origin}: execution: url and jwt_secret_file need each other")
     if base is None:

@@ -137,3 +137,10 @@ def test_the_genesis_file_next_to_a_clients_secret_is_the_default(tmp_path):
     (tmp_path / "genesis.json").touch()
     assert genesis() == tmp_path / "genesis.json"
     assert genesis(genesis="other.json") == tmp_path / "other.json"
+
+
+@pytest.mark.parametrize("entry", ["n3=http://me:secret@a:8551", "n3=ws://me:secret@a:8551", "http://me:secret@a:8551"])
+def test_a_clients_url_with_a_password_is_refused_and_not_shown(entry):
+    with pytest.raises(BadInput, match="client: ") as caught:
+        Manifest().with_values({"client": [entry]}, "command line")
+    assert "secret" not in str(caught.value)

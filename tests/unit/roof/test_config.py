@@ -76,3 +76,8 @@ def test_required_keys(text: str, words: str) -> None:
 def test_missing_file(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match="cannot read"):
         load_config(tmp_path / "absent.toml")
+
+
+def test_an_execution_clients_url_has_no_password() -> None:
+    with pytest.raises(ConfigError, match=r"execution\.url: must not have a user name or password"):
+        parse_config(MINIMAL + '[execution]\nurl = "http://me:secret@a:8551"\njwt_secret_file = "jwt.hex"\n')
