@@ -12,11 +12,11 @@ import threading
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future
 from typing import Any, Final, TypeVar
-from urllib.parse import urlsplit
 
 from evmesh.network.failures import BadInput, Failure
 from evmesh.network.patience import patient
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
+from evmesh.node.runtime.addresses import split_url
 
 RESPONSE_BYTES_MAX: Final = 128 * 1024 * 1024
 TIMEOUT_SECONDS: Final = 30.0
@@ -56,9 +56,9 @@ class NodeClient:
     """What users can do if the node does not answer."""
 
     def __init__(self, url: str, name: str = "", timeout_seconds: float = TIMEOUT_SECONDS) -> None:
-        parts = urlsplit(url)
-        if parts.scheme != "http" or not parts.hostname:
-            raise BadInput(f"{url!r} is not an http:// address")
+        parts = split_url(url)
+        if parts is None or parts.scheme != "http" or not parts.hostname or not parts.path.isascii():
+            raise BadInput(f"{url!r} is not an http:// address", "for example http://127.0.0.1:8545")
         self.url = url
         self.name = name or url
         self._host = parts.hostname

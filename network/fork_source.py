@@ -19,6 +19,7 @@ from urllib.parse import urlsplit
 from evmesh.network.cluster.process import write_json
 from evmesh.network.failures import BadInput, Failure
 from evmesh.node.primitives.frozen import frozen
+from evmesh.node.runtime.addresses import split_url
 
 SOURCE_FILE: Final = "source.json"
 SECRET_CHARACTERS_MIN: Final = 6
@@ -47,7 +48,9 @@ def read_url(text: str) -> str:
     # Assume http:// only for this machine. To another host it could send the user's key unencrypted.
     if re.match(r"(localhost|127\.0\.0\.1):\d+(/|$)", url):
         url = f"http://{url}"
-    parts = urlsplit(url)
+    parts = split_url(url)
+    if parts is None:
+        raise BadInput("the URL of the other chain's node has an invalid host or port", "like https://host/key")
     if parts.scheme not in ("http", "https") or not parts.hostname:
         raise BadInput("the URL of the other chain's node must begin with http:// or https://", "like https://host/key")
     return url

@@ -18,7 +18,7 @@ from evmesh.node.evm.native.choice import NoSuchMachine, read_choice
 from evmesh.node.execution.header import EXTRA_DATA_MAX
 from evmesh.node.primitives.encodings import EncodingError, decode_text
 from evmesh.node.primitives.frozen import frozen
-from evmesh.node.runtime.addresses import split_address
+from evmesh.node.runtime.addresses import split_address, split_url
 from evmesh.node.telemetry.logs import LEVELS
 
 POOL_ORDERS: Final = ("fees", "fifo")
@@ -153,7 +153,10 @@ def client_url_problem(url: str) -> str:
     """Why a node cannot use this URL of an execution client; empty if it can. The text never has the URL."""
     if not url.startswith("http://"):
         return "must begin with http://"
-    if "@" in url.split("/")[2]:
+    parts = split_url(url)
+    if parts is None or not parts.hostname:
+        return "has an invalid host or port"
+    if "@" in parts.netloc:
         return "must not have a user name or password, because the node logs in with a JWT"
     return ""
 

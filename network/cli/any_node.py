@@ -72,6 +72,8 @@ def is_folder(text: str) -> bool:
 class _EngineClient(NodeClient):
     """The client that executes the blocks of a node. Its port wants a token with every request."""
 
+    hint = "start that client again; evmesh status shows what its node knows about it"
+
     def __init__(self, url: str, node: NodeClient, secret: bytes, more: NodeClient | None) -> None:
         """``more``: its address for other methods than those that a consensus client needs."""
         super().__init__(url, f"{node.name}'s client")

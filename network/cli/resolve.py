@@ -27,7 +27,7 @@ def account_of(network: NetworkFile, text: str, key_file: Path | None = None) ->
     if key_file is not None:
         return _account_from_file(key_file)
     accounts = funded_accounts(network)
-    if text.isascii() and text.isdigit():
+    if text.isascii() and text.isdigit() and len(text) < 20:
         if int(text) < len(accounts):
             return accounts[int(text)]
         raise BadInput(

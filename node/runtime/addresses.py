@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from urllib.parse import SplitResult, urlsplit
+
 
 def split_address(address: str) -> tuple[str, int]:
     """Split ``host:port`` into a pair. IPv6 hosts are in brackets. Raises ValueError."""
@@ -10,3 +12,13 @@ def split_address(address: str) -> tuple[str, int]:
     if not separator or not host or not port.isdigit() or int(port) > 65535:
         raise ValueError(f"address {address!r} is not of the form host:port")
     return host, int(port)
+
+
+def split_url(url: str) -> SplitResult | None:
+    """The parts of a URL; None if its host or port is malformed."""
+    try:
+        parts = urlsplit(url)
+        _ = parts.port  # only reading it checks it
+    except ValueError:
+        return None
+    return parts

@@ -174,3 +174,9 @@ def test_asking_all_keeps_failures_in_place(serve):
     assert answers[0] == 1
     assert isinstance(answers[1], Failure)
     good.close()
+
+
+@pytest.mark.parametrize("url", ["http://127.0.0.1:99999", "http://127.0.0.1:x", "http://[::1", "http://127.0.0.1:1/é"])
+def test_a_malformed_address_is_refused(url):
+    with pytest.raises(BadInput, match="is not an http:// address"):
+        NodeClient(url)

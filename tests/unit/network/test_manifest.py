@@ -139,8 +139,8 @@ def test_the_genesis_file_next_to_a_clients_secret_is_the_default(tmp_path):
     assert genesis(genesis="other.json") == tmp_path / "other.json"
 
 
-@pytest.mark.parametrize("entry", ["n3=http://me:secret@a:8551", "n3=ws://me:secret@a:8551", "http://me:secret@a:8551"])
-def test_a_clients_url_with_a_password_is_refused_and_not_shown(entry):
+@pytest.mark.parametrize("entry", ["n3=http://me:secret@a", "n3=ws://secret", "http://secret", "n3=http://a:secret"])
+def test_an_unusable_url_of_a_client_is_refused_and_not_shown(entry):
     with pytest.raises(BadInput, match="client: ") as caught:
         Manifest().with_values({"client": [entry]}, "command line")
     assert "secret" not in str(caught.value)

@@ -326,7 +326,7 @@ def test_a_url_may_be_in_a_variable(monkeypatch):
     monkeypatch.setenv("OTHER_CHAIN", "https://host/key")
     assert read_url("$OTHER_CHAIN") == "https://host/key"
     assert read_header("Authorization: Bearer x") == ("Authorization", "Bearer x")
-    for text in ("$NOT_SET_AT_ALL", "host/key", "ftp://host/key"):
+    for text in ("$NOT_SET_AT_ALL", "host/key", "ftp://host/key", "http://[::1/key", "http://host:99999/key"):
         with pytest.raises(BadInput) as refused:
             read_url(text)
         assert "key" not in refused.value.message
