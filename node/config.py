@@ -150,7 +150,7 @@ _SECTIONS: Final[Mapping[str, type]] = {
 
 
 def client_url_problem(url: str) -> str:
-    """Why a node cannot use this URL of an execution client; empty if it can. The text never has the URL."""
+    """Why a node cannot use this URL of an execution client; empty if it can. The reason does not quote the URL."""
     if not url.startswith("http://"):
         return "must begin with http://"
     parts = split_url(url)

@@ -254,7 +254,7 @@ class DrivenChain:
 
     async def _feed(self, header: Header) -> None:
         """Send the missing ancestors to the other program, oldest first."""
-        missing: list[Hash32] = []  # not the blocks: a long chain does not fit into memory
+        missing: list[Hash32] = []  # not the blocks: those of a long chain would fill the memory
         cursor = header
         while await self._client.call("eth_getBlockByHash", to_data(cursor.parent_hash), False) is None:
             if cursor.parent_hash == self._chain.genesis_hash:

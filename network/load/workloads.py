@@ -194,8 +194,9 @@ class Stage:
         return transfers()
 
     def _sidecar_version(self) -> int:
-        """Execution clients only include blobs with the proofs of their fork. Cell proofs came with P256VERIFY."""
+        """The version for the current fork, because execution clients include no other."""
         fork = self._client.call("eth_config")["current"]
+        # eth_config names no fork, but Osaka added both cell proofs and this precompile
         return int(fork is not None and "P256VERIFY" in fork["precompiles"])
 
     def wait_for_other_nodes(self) -> list[str]:

@@ -44,6 +44,7 @@ CALL_BYTES_MIN: Final = 64
 REVERTED: Final = b"!"
 """Marks the stored output of a call that has reverted. No JSON begins with this byte."""
 FAILED: Final = b"?"
+"""The same for the error of a call that has halted or is invalid."""
 
 
 def call_fact(method: str, parameters: list[Any]) -> bytes:
