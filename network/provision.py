@@ -372,7 +372,7 @@ def read_secret(path: Path) -> bytes:
 
 
 def write_external(manifest: Manifest, folder: Path) -> dict[str, Any]:
-    """Write the files for another client: a secret, and a genesis file without our validators, which is returned.
+    """Write a secret and a genesis file without our validators, for another client. Returns the genesis.
 
     An existing secret stays. So does a genesis file with the same settings, because a client's database only opens with
     its own genesis block. Raises BadInput or OSError.

@@ -21,7 +21,7 @@ from evmesh.node.types.transactions import FEE_MARKET, Transaction
 POLL_SECONDS: Final = 0.02
 DEFAULT_TIP: Final = GWEI
 _LATER_OPCODE: Final = re.compile(r"invalid opcode: (?!INVALID)([A-Z][A-Z0-9]*)")
-"""The error only has a name for a byte that is an instruction in some fork."""
+"""Matches only the instructions of other forks: the error shows an undefined byte as a number."""
 TRANSFER_GAS_LIMIT: Final = 210_000
 """Enough for ether to any account without code, also to one that is new, under the rules of every fork (EIP-8037)."""
 SLOT_GAS: Final = 250_000

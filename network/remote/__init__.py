@@ -1,6 +1,6 @@
 """Fetches another chain's state in one process for a network (``evmesh up --fork-url``).
 
-call_errors tells the errors of an executed call from those of the server
+call_errors decides whether a call has failed, or the server
 endpoint    requests to one URL: batches, retries, rate limit       (messages contain no secrets)
 answers     decodes responses, and checks proofs if there are some (pure)
 fetching    requests each fact once, and stores it

@@ -1,7 +1,7 @@
-"""Tells the errors of an executed call from those of the other chain's server.
+"""Decides whether a JSON-RPC error means that a call has failed, or that the other chain's server has.
 
-The first kind is a result: the same call in the same block always has it. Servers use the same codes for both kinds, so
-only the message shows which it is.
+A failed call is a result and can be stored: the same call in the same block always fails. Servers use the same codes in
+both cases, so the message decides.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _EXECUTING: Final = (
 )
 _FAILURES: Final = (
     *HaltReason,
-    "evm error",  # anvil and reth, for most halts
+    "evm error",  # anvil's message for a halt
     "gas required exceeds allowance",
     "insufficient funds",
     "intrinsic gas too",
@@ -33,7 +33,7 @@ _FAILURES: Final = (
 
 def call_error(method: str, code: Any, message: str, data: Any) -> CallReverted | CallFailed | None:
     """The result that a JSON-RPC error stands for; None if the server may have failed."""
-    if method not in _EXECUTING or not isinstance(code, int):
+    if method not in _EXECUTING:
         return None
     lowered = message.lower()
     # geth uses the error code of a revert only if the call has returned data
@@ -42,4 +42,6 @@ def call_error(method: str, code: Any, message: str, data: Any) -> CallReverted 
             return CallReverted(from_data(data or "0x"))
         except ValueError:
             return None
-    return CallFailed(code, message) if any(failure in lowered for failure in _FAILURES) else None
+    if isinstance(code, int) and any(failure in lowered for failure in _FAILURES):
+        return CallFailed(code, message)
+    return None

@@ -68,7 +68,10 @@ class Endpoint:
             await self._session.close()
 
     async def ask(self, calls: Sequence[Call]) -> list[Any]:
-        """The results, in order, also those of ``call_error``. Raises RemoteFailed for the first call without one."""
+        """The results, in order. A result may be a CallReverted or a CallFailed.
+
+        Raises RemoteFailed for the first call without a result.
+        """
         results: list[Any] = []
         for start in range(0, len(calls), BATCH_MAX):
             portion = calls[start : start + BATCH_MAX]

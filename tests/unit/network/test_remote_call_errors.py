@@ -33,3 +33,7 @@ def test_a_failed_call_keeps_its_code_and_message(code, message):
 )
 def test_trouble_with_the_server_is_no_result(method, code, message, data):
     assert call_error(method, code, message, data) is None
+
+
+def test_a_revert_needs_no_error_code():
+    assert call_error("eth_call", None, "execution reverted", "0x12").output == b"\x12"
