@@ -25,6 +25,7 @@ from evmesh.node.primitives.hexadecimal import from_data, to_data
 from evmesh.node.primitives.scalars import ZERO_ADDRESS, ZERO_HASH, Address, Hash32
 from evmesh.node.state.genesis_state import GenesisAccount
 from evmesh.node.state.view import TrieView
+from evmesh.node.types.access_lists import GAS_PER_ITEM
 from evmesh.node.types.invalid import BlockReason, InvalidBlock
 
 _ADD_THEM: Final = "without --no-system-contracts (system_contracts = false) they are added"
@@ -130,7 +131,13 @@ def _try_block(genesis: Genesis, path: Path, fork: str, timestamp: int, spec: Sp
         attributes = PayloadAttributes(timestamp=timestamp, prev_randao=ZERO_HASH, coinbase=ZERO_ADDRESS)
         build_block(parent, attributes, (), spec, Interpreter())
     except InvalidBlock as refusal:
-        contract = refusal.facts.get("contract")
+        contract, items = refusal.facts.get("contract"), refusal.facts.get("items")
+        if isinstance(items, int):
+            raise BadInput(
+                f"a gas limit of {genesis.gas_limit} allows no block under {fork.removesuffix('Time')}: "
+                f"even an empty one has {items} items in its access list, and each needs {GAS_PER_ITEM} gas (EIP-7928)",
+                f"set a gas limit of at least {items * GAS_PER_ITEM}",
+            ) from None
         if not isinstance(contract, bytes):
             raise BadInput(f"{path}: no block can be made under {fork}: {refusal}", f"leave out {fork}") from None
         name = checksum_address(Address(contract))

@@ -38,6 +38,7 @@ from evmesh.node.keys import NEW_KEYS_FILE, KeyFileError, read_key, write_key
 from evmesh.node.p2p.identity import Identity
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import Address
+from evmesh.node.types.access_lists import LOW_GAS_LIMIT
 
 SEED_BYTES: Final = 32
 JWT_FILE: Final = "jwt.hex"
@@ -212,6 +213,10 @@ def provision(
         document = genesis_on(pinned, manifest, accounts, validators, int(time.time()))
     else:
         document = _genesis(manifest, validators, report)
+    if manifest.genesis is None and manifest.gas_limit < LOW_GAS_LIMIT:
+        from evmesh.network.fork_needs import with_needs  # imported here: it brings the whole EVM with it
+
+        with_needs(document, run.genesis_file, add=False)  # refuses a limit with which a fork can have no block
     # not before: after a mistake in the settings, the same folder can be used again
     write_secret(run.path / "validators.seed", seed.hex())
     write_json(run.genesis_file, document)

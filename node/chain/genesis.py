@@ -30,6 +30,7 @@ from evmesh.node.runtime.clock import Clock, ShiftedClock
 from evmesh.node.state.commit import CommitResult
 from evmesh.node.state.genesis_state import GenesisAccount, state_from_alloc
 from evmesh.node.state.pinned import PIN
+from evmesh.node.types.access_lists import GAS_PER_ITEM, LOW_GAS_LIMIT
 from evmesh.node.types.blocks import Block, Header
 from evmesh.node.types.decisions import Start
 from evmesh.node.types.engines import BFT, ENGINES, EngineFacts
@@ -83,7 +84,7 @@ class ConsensusRules:
     def adjusted(self, schedule: ForkSchedule) -> ForkSchedule:
         """The fork schedule with the differences that this network wants."""
         if self.dev:
-            schedule = schedule.allowing(UNSIGNED)
+            schedule = schedule.allowing(UNSIGNED).with_rules(_with_any_gas_limit)
         if self.code_size_limit:
             size = self.code_size_limit
             schedule = schedule.with_rules(lambda spec: _with_code_size(spec, size))
@@ -100,6 +101,11 @@ class ConsensusRules:
     def on_demand(self) -> bool:
         """Whether the nodes agree on decisions, from which the chain that clients see follows (chain/ledger.py)."""
         return bool(self.mining)
+
+
+def _with_any_gas_limit(spec: Spec) -> Spec:
+    """Tests set gas limits for one or two transfers, which do not cover the access list of an empty block."""
+    return spec.evolve(access_list_items_min=LOW_GAS_LIMIT // GAS_PER_ITEM) if spec.access_lists else spec
 
 
 def _with_code_size(spec: Spec, size: int) -> Spec:

@@ -159,6 +159,8 @@ class Spec:
     """Contracts that the chain needs from this fork on, although no block calls them (EIP-7997)."""
     access_lists: bool = False
     """EIP-7928: the header has the hash of the block access list."""
+    access_list_items_min: int = 0
+    """The list may have this many accounts and slots with any gas limit. Only development chains set it."""
     transaction_gas_limit_max: int | None = None
     """EIP-7825: 2**24 from Osaka."""
     execution_gas_max: int | None = None

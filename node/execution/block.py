@@ -97,6 +97,7 @@ def apply_block(
         pay_rewards(journal, header.coinbase, spec.block_reward, ages, spec)
     # before the commit, because hashing the state is the expensive part
     check_executed(header, executed)
+    check_access_list_size(header, executed, spec)
     diff = journal.diff()
     committed = block_commit(run, parent, diff)
     check_equal(BlockReason.INVALID_STATE_ROOT, header.state_root, committed.root)
@@ -191,15 +192,21 @@ def check_executed(header: Header, executed: Executed) -> None:
     check_equal(BlockReason.INVALID_RECEIPTS_ROOT, header.receipts_root, receipts_root(executed.receipts))
     check_equal(BlockReason.INVALID_REQUESTS, header.requests_hash, executed.requests_hash)
     if executed.access_list is not None:
-        _check_access_list(header, executed.access_list)
+        check_equal(BlockReason.INVALID_BLOCK_ACCESS_LIST, header.block_access_list_hash, executed.access_list.hash)
 
 
-def _check_access_list(header: Header, ours: BlockAccessList) -> None:
-    check_equal(BlockReason.INVALID_BLOCK_ACCESS_LIST, header.block_access_list_hash, ours.hash)
-    if ours.items > header.gas_limit // GAS_PER_ITEM:
-        raise InvalidBlock(
-            BlockReason.BLOCK_ACCESS_LIST_GAS_LIMIT_EXCEEDED, items=ours.items, maximum=header.gas_limit // GAS_PER_ITEM
-        )
+def check_access_list_size(header: Header, executed: Executed, spec: Spec) -> None:
+    """Check that the block's gas limit covers the accounts and slots of its list (EIP-7928). Raises InvalidBlock."""
+    if executed.access_list is None:
+        return
+    items, maximum = executed.access_list.items, access_list_items_max(header, spec)
+    if items > maximum:
+        raise InvalidBlock(BlockReason.BLOCK_ACCESS_LIST_GAS_LIMIT_EXCEEDED, items=items, maximum=maximum)
+
+
+def access_list_items_max(header: Header, spec: Spec) -> int:
+    """How many accounts and slots the block's access list may have."""
+    return max(header.gas_limit // GAS_PER_ITEM, spec.access_list_items_min)
 
 
 def transactions_root(block: Block) -> Hash32:

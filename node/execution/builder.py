@@ -5,20 +5,24 @@ It uses the same ``BlockRun`` as ``apply_block``, so that the proposer and the o
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Callable, Iterable
 from dataclasses import KW_ONLY
+from itertools import tee
 from typing import Final
 
 from evmesh.node.evm.machine import VirtualMachine
 from evmesh.node.evm.spec import Spec
 from evmesh.node.execution.block import (
     BlockResult,
+    access_list_items_max,
     block_commit,
+    check_access_list_size,
     finished,
     journal_on,
     run_of,
 )
-from evmesh.node.execution.block_run import BlockRun
+from evmesh.node.execution.block_run import BlockRun, Executed
 from evmesh.node.execution.context import Parent
 from evmesh.node.execution.difficulty import next_difficulty
 from evmesh.node.execution.header import next_header_fields, next_slot_number
@@ -26,8 +30,9 @@ from evmesh.node.execution.ommers import pay_rewards
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.kept_errors import without_frames
 from evmesh.node.primitives.scalars import ZERO_HASH, Address, Hash32
+from evmesh.node.state.journal import JournaledState
 from evmesh.node.types.blocks import Block, Header, Withdrawal
-from evmesh.node.types.invalid import InvalidTransaction
+from evmesh.node.types.invalid import InvalidTransaction, TransactionReason
 from evmesh.node.types.operations import Operation
 from evmesh.node.types.receipts import EMPTY_BLOOM
 from evmesh.node.types.transactions import Transaction
@@ -65,6 +70,22 @@ class BuiltBlock:
     skipped: list[tuple[Transaction, InvalidTransaction]]
 
 
+@frozen
+class _Body:
+    """The transactions of a new block after their execution."""
+
+    included: list[Transaction]
+    skipped: list[tuple[Transaction, InvalidTransaction]]
+    run: BlockRun
+    journal: JournaledState
+    executed: Executed
+
+    @property
+    def items(self) -> int:
+        """The accounts and slots in the block access list."""
+        return 0 if self.executed.access_list is None else self.executed.access_list.items
+
+
 def build_block(
     parent: Parent,
     attributes: PayloadAttributes,
@@ -80,25 +101,61 @@ def build_block(
     """
     assert attributes.timestamp > parent.header.timestamp, "consensus gives a block a later timestamp than its parent"
     draft = draft_header(parent, attributes, spec)
-    journal = journal_on(parent.view, spec)
-    run = run_of(draft, journal, parent, spec, vm)
     withdrawals = attributes.withdrawals if spec.has_in_header("withdrawals_root") else None
-    try:
-        run.start(attributes.operations, on_tables=True)
-        included, skipped = _fill(run, candidates, spec, time_check, _transaction_bytes_max(draft, withdrawals, spec))
-        executed = run.finish(withdrawals)
-    finally:
-        run.abandon()
+    bytes_max = _transaction_bytes_max(draft, withdrawals, spec)
+
+    def execute(offered: Iterable[Transaction], has_time: Callable[[], bool] = lambda: True) -> _Body:
+        journal = journal_on(parent.view, spec)
+        run = run_of(draft, journal, parent, spec, vm)
+        try:
+            run.start(attributes.operations, on_tables=True)
+            included, skipped = _fill(run, offered, spec, has_time, bytes_max)
+            return _Body(included, skipped, run, journal, run.finish(withdrawals))
+        finally:
+            run.abandon()
+
+    if spec.access_lists:
+        body = _within_list_size(execute, candidates, time_check, access_list_items_max(draft, spec))
+        check_access_list_size(draft, body.executed, spec)
+    else:
+        body = execute(candidates, time_check)
+    run, journal, executed = body.run, body.journal, body.executed
     if spec.block_reward:
         pay_rewards(journal, draft.coinbase, spec.block_reward, (), spec)
     diff = journal.diff()
     committed = block_commit(run, parent, diff)
     run.committed(committed.root)
-    block = finished(Block(draft, tuple(included), withdrawals=withdrawals), executed, committed.root)
+    block = finished(Block(draft, tuple(body.included), withdrawals=withdrawals), executed, committed.root)
     result = BlockResult(
         executed.receipts, executed.requests, diff, committed, executed.access_list, run.restored is not None
     )
-    return BuiltBlock(block, result, skipped)
+    return BuiltBlock(block, result, body.skipped)
+
+
+def _within_list_size(
+    execute: Callable[..., _Body], candidates: Iterable[Transaction], time_check: Callable[[], bool], items_max: int
+) -> _Body:
+    """Execute the candidates without those that make the block access list too long (EIP-7928).
+
+    Only a low gas limit needs more than one try, because no gas pays for the items of the system calls. If these alone
+    are too many, the body is empty and its list still too long.
+    """
+    left_out: dict[Hash32, Transaction] = {}
+    while True:
+        candidates, offered = tee(candidates)
+        body = execute((tx for tx in offered if tx.hash not in left_out), time_check)
+        if body.items <= items_max or not body.included:
+            refusal = InvalidTransaction(TransactionReason.GAS_ALLOWANCE_EXCEEDED, access_list_items_max=items_max)
+            body.skipped[:0] = [(tx, refusal) for tx in left_out.values()]  # first: callers report the first refusal
+            return body
+        tx = _first_too_many(execute, body.included, items_max)
+        left_out[tx.hash] = tx
+
+
+def _first_too_many(execute: Callable[..., _Body], included: list[Transaction], items_max: int) -> Transaction:
+    """The transaction after which the list has more than ``items_max`` items."""
+    ends = range(1, len(included))
+    return included[bisect_right(ends, items_max, key=lambda end: execute(included[:end]).items)]
 
 
 def draft_header(on: Parent, attributes: PayloadAttributes, spec: Spec) -> Header:

@@ -91,7 +91,7 @@ LAZY_IMPORTS: dict[tuple[str, str], str] = {
     ("network.genesis", "network.anvil_genesis"): "it loads network.foreign_genesis",
     ("network.genesis", "network.foreign_genesis"): "only a genesis file that somebody gives needs the fork rules",
     ("network.manifest", "network.hardfork"): "only a fork that somebody names needs the fork rules",
-    ("network.provision", "network.fork_needs"): "only a genesis file of the user's needs the EVM that it loads",
+    ("network.provision", "network.fork_needs"): "only a user's genesis file or a low gas limit needs the EVM",
     ("network.provision", "network.remote.pinning"): "only another chain's state needs an HTTP client",
     ("network.provision", "node.chain.genesis"): "only writing a genesis file needs the state it loads",
 }

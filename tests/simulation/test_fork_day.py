@@ -90,3 +90,12 @@ def test_a_blob_transaction_gets_a_fee_for_the_first_block_that_has_blobs():
         net.sleep(FORK_SECONDS + 1)
         sent = send(net, **parts)
         assert net[0].block()["transactions"] == [sent]
+
+
+def test_a_development_network_goes_on_with_a_gas_limit_for_one_transfer():
+    with before(nodes=4) as net:
+        net[0].rpc("evm_setBlockGasLimit", hex(21_000))
+        net[0].rpc("evm_increaseTime", FORK_SECONDS)
+        block = net.wait_included(net.send(0, 1, value=1, gas=21_000))["blockNumber"]
+        listed = net[3].rpc("eth_getBlockAccessList", block)
+        assert sum(1 + len(account["storageReads"]) for account in listed) > 21_000 // 2_000

@@ -14,10 +14,12 @@ from evmesh.node.types.invalid import BlockReason, InvalidBlock
 from tests.builders import address
 from tests.unit.execution.world import NOBODY, World, contract, transaction
 
-STORES_CALLER = contract(1)
+STORES_CALLER, READS_SLOTS, READS_FEWER = contract(1), contract(2), contract(3)
 A, B = address(1), address(2)
 ALLOC = {
     STORES_CALLER: GenesisAccount(nonce=1, code=bytes.fromhex("335f5500")),
+    READS_SLOTS: GenesisAccount(nonce=1, code=b"".join(bytes((0x60, slot, 0x54)) for slot in range(40))),
+    READS_FEWER: GenesisAccount(nonce=1, code=b"".join(bytes((0x60, slot, 0x54)) for slot in range(38))),
     # they ask for nothing: real ones need a network whose genesis has them
     amsterdam.BUILDER_DEPOSITS.address: GenesisAccount(nonce=1, code=b"\x00"),
     amsterdam.BUILDER_EXITS.address: GenesisAccount(nonce=1, code=b"\x00"),
@@ -45,6 +47,30 @@ def test_another_list_is_refused():
     with pytest.raises(InvalidBlock) as caught:
         world.apply(wrong)
     assert caught.value.reason is BlockReason.INVALID_BLOCK_ACCESS_LIST
+
+
+def test_the_builder_leaves_out_a_transaction_that_makes_the_list_too_long():
+    world = World(ALLOC, spec=amsterdam.SPEC, gas_limit=115_000)  # for 57 items
+    reads = transaction(0, gas_limit=100_000, to=READS_SLOTS, value=0)
+    behind_it = transaction(0, nonce=1, value=0)
+    fits, fits_without_it = (transaction(sender, gas_limit=15_000, value=0) for sender in (1, 2))
+    built = world.extend(reads, fits, behind_it, fits_without_it)
+    assert built.block.transactions == (fits, fits_without_it)
+    assert [tx for tx, _ in built.skipped] == [reads, behind_it]
+
+
+def test_transactions_whose_lists_only_fit_alone_get_a_block_each():
+    world = World(ALLOC, spec=amsterdam.SPEC, gas_limit=196_000)
+    first = transaction(nonce=0, gas_limit=100_000, to=READS_SLOTS, value=0)
+    second = transaction(nonce=1, gas_limit=96_000, to=READS_FEWER, value=0)
+    assert world.extend(first, second).block.transactions == (first,)
+    assert world.extend(second).block.transactions == (second,)
+
+
+def test_no_block_can_be_built_if_the_system_calls_make_the_list_too_long():
+    with pytest.raises(InvalidBlock) as caught:
+        World(ALLOC, spec=amsterdam.SPEC, gas_limit=21_000).build()
+    assert caught.value.reason is BlockReason.BLOCK_ACCESS_LIST_GAS_LIMIT_EXCEEDED
 
 
 def test_what_is_listed():

@@ -44,6 +44,15 @@ def test_calls_get_the_gas_of_a_block_only_where_transactions_do(make_run, dev, 
     assert load_config(run.config_file("n0")).rpc.gas_cap == expected
 
 
+@pytest.mark.parametrize("hardfork", ["amsterdam", "amsterdam+60s"])
+def test_a_gas_limit_must_cover_the_access_list_of_an_empty_block(make_run, hardfork):
+    with pytest.raises(BadInput, match=r"gas limit of 30000 .* amsterdam") as caught:
+        make_run(nodes=1, hardfork=hardfork, gas_limit=30_000)
+    make_run(nodes=1, hardfork=hardfork, gas_limit=int(caught.value.hint.split()[-1]), name="raised")
+    make_run(nodes=1, hardfork=hardfork, gas_limit=30_000, dev=True, name="development")
+    make_run(nodes=1, gas_limit=30_000, name="before")
+
+
 def test_how_a_node_without_blocks_catches_up(make_run):
     run = make_run(nodes=2, sync="fast")
     assert [load_config(run.config_file(name)).node.sync for name in ("n0", "n1")] == ["fast", "fast"]
