@@ -58,9 +58,7 @@ def sign(tx: Transaction, key: bytes, field: str) -> Transaction:
 def unsigned(fields: Mapping[str, Any], field: str, chain_id: int) -> Transaction:
     """Read all fields except the signature. If there is no type, it follows from the fields.
 
-    If there is one, fields that it does not have are
-
-    ignored.
+    If there is one, fields that it does not have are ignored.
     """
     kind = number(fields["type"], f"{field}.type", 8) if fields.get("type") is not None else _kind(fields)
     if kind > SET_CODE:

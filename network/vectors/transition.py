@@ -16,7 +16,7 @@ from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.evm.interpreter import Interpreter
 from evmesh.node.evm.machine import TransactionResult
 from evmesh.node.evm.tracers.eip3155 import StructLines
-from evmesh.node.execution.block import receipts_root, root_now
+from evmesh.node.execution.block import check_access_list_size, journal_on, receipts_root, root_now
 from evmesh.node.execution.block_run import BlockRun, Executed
 from evmesh.node.execution.context import execution_context
 from evmesh.node.execution.geth_words import geth_message
@@ -27,7 +27,6 @@ from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.primitives.scalars import ZERO_HASH, Hash32
 from evmesh.node.state.commit import commit
 from evmesh.node.state.genesis_state import state_from_alloc
-from evmesh.node.state.journal import JournaledState
 from evmesh.node.state.view import TrieView
 from evmesh.node.trie.ordered_root import ordered_root
 from evmesh.node.types.invalid import InvalidBlock, InvalidTransaction
@@ -67,9 +66,9 @@ def run_transition(
     """Make the block. ``reward``: in wei, or NO_REWARD. Raises TransitionError."""
     before = state_from_alloc(given.alloc)
     view = TrieView(before.root, reader(before.nodes), reader(before.codes))
-    journal = JournaledState(view)
     environment = given.environment
     spec = given.spec
+    journal = journal_on(view, spec)
     nodes = reader(before.nodes)
     run = BlockRun(
         environment.header,
@@ -93,10 +92,13 @@ def run_transition(
             included.txs.append(entry.tx)
             included.results.append(result)
         run.settle()
-        if reward != NO_REWARD:  # the reward is a parameter, and does not depend on the fork
+        # The reward is a parameter, and does not depend on the fork. Paying 0 would put the coinbase into the block
+        # access list, which then fits no real block.
+        if reward != NO_REWARD and (reward or not spec.access_lists):
             ommers = ((ommer.delta, ommer.coinbase) for ommer in environment.ommers)
             pay_rewards(journal, environment.header.coinbase, reward, ommers, spec)
         executed = run.finish(environment.withdrawals)
+        check_access_list_size(environment.header, executed, spec)
     except InvalidBlock as refusal:
         raise TransitionError(EXIT_EVM, f"failed on the block: {refusal}") from None
     diff = journal.diff()
@@ -132,6 +134,9 @@ def _result(given: TransitionInput, root: Hash32, executed: Executed, included: 
     if executed.requests_hash is not None:
         found["requestsHash"] = to_data(executed.requests_hash)
         found["requests"] = [to_data(request) for request in executed.requests]
+    if executed.access_list is not None:
+        found["blockAccessList"] = to_data(executed.access_list.encode())
+        found["blockAccessListHash"] = to_data(executed.access_list.hash)
     return found
 
 

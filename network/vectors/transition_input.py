@@ -85,9 +85,7 @@ class TransitionInput:
 def read_environment(value: object, spec: Spec) -> Environment:
     """Read ``env``. Computes missing members from the parent.
 
-    Raises FieldError, and TransitionError if a member that the fork needs is
-
-    missing.
+    Raises FieldError, and TransitionError if a member that the fork needs is missing.
     """
     env = mapping(value, "env")
 
@@ -134,6 +132,7 @@ def read_environment(value: object, spec: Spec) -> Environment:
             parent_beacon_block_root=word(env["parentBeaconBlockRoot"], "env.parentBeaconBlockRoot")
             if has_beacon_root
             else None,
+            slot_number=of("slotNumber", 64),
         ),
     )
     ommers = sequence(env.get("ommers") or [], "env.ommers")

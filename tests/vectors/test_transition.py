@@ -16,7 +16,10 @@ from tests.vectors.archives import DRAFT, one_in, read_files
 
 pytestmark = pytest.mark.vectors
 
-EVERY = 40
+SAMPLES = {
+    "blockchain_tests": lambda path: one_in(40)(path) and DRAFT not in path,
+    "amsterdam/blockchain_tests": one_in(8),
+}
 ROOTS = {
     "stateRoot": "state_root",
     "txRoot": "transactions_root",
@@ -28,12 +31,12 @@ ROOTS = {
     "currentBaseFee": "base_fee_per_gas",
     "currentExcessBlobGas": "excess_blob_gas",
     "blobGasUsed": "blob_gas_used",
+    "blockAccessListHash": "block_access_list_hash",
 }
 
 
-def chains() -> Iterator[tuple[str, dict[str, Any]]]:
-    chosen = one_in(EVERY)
-    for path, content in read_files("blockchain_tests", lambda path: chosen(path) and DRAFT not in path):
+def chains(archive: str) -> Iterator[tuple[str, dict[str, Any]]]:
+    for path, content in read_files(archive, SAMPLES[archive]):
         for name, test in content.items():
             valid = all("blockHeader" in block for block in test["blocks"])
             if valid and len(test["blocks"]) <= 3 and network_named(test["network"]) is not None:
@@ -74,12 +77,15 @@ def env_of(block: Block, parent: Block, hashes: dict[str, str], computed: bool) 
         ]
     if header.parent_beacon_block_root is not None:
         env["parentBeaconBlockRoot"] = "0x" + header.parent_beacon_block_root.hex()
+    if header.slot_number is not None:
+        env["slotNumber"] = hex(header.slot_number)
     return env
 
 
-def test_blocks_of_others_come_out_the_same(tmp_path, capsys) -> None:
+@pytest.mark.parametrize("archive", SAMPLES)
+def test_blocks_of_others_come_out_the_same(archive: str, tmp_path, capsys) -> None:
     blocks = 0
-    for case, test in chains():
+    for case, test in chains(archive):
         parent = decode_block(bytes.fromhex(test["genesisRLP"][2:]))
         hashes = {"0": "0x" + parent.hash.hex()}
         (tmp_path / "alloc.json").write_text(json.dumps(test["pre"]))

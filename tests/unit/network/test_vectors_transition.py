@@ -6,6 +6,8 @@ import json
 import pytest
 
 from evmesh.network.__main__ import run
+from evmesh.node.forks.amsterdam import SPEC
+from evmesh.node.types.access_lists import decode_access_list
 
 KEY = "0x45a915e4d060149eb4365960e6a7a45f334393093061116b197e3240065ff2d8"
 SENDER = "0xa94f5374fce5edbc8e2a8697c15331677e6ebf0b"
@@ -128,6 +130,31 @@ def test_what_follows_from_the_parent_is_computed(t8n):
     assert code == 0
     assert out["result"]["currentExcessBlobGas"] == hex(131072 * 2)
     assert out["result"]["blobGasUsed"] == "0x0"
+
+
+def amsterdam(**changes):
+    """The arguments for a block in which OTHER stores the slot number."""
+    asks_nothing = {"code": "0x00", "balance": "0x0"}
+    alloc = {"0x" + source.address.hex(): asks_nothing for source in SPEC.requests}
+    alloc |= {**ALLOC, OTHER: {"code": "0x4b5f55", "balance": "0x0"}}
+    block = env(parentBeaconBlockRoot="0x0", previousHash="0x0", slotNumber="0x2a", **changes)
+    return {"alloc": alloc, "env": block, "fork": "Amsterdam"}
+
+
+def test_amsterdam_has_a_slot_number_and_an_access_list(t8n):
+    refused = tx(nonce="0x9", secretKey="0x" + "01" * 32)
+    _, out = t8n(txs=[refused, tx(gas=hex(200_000))], **amsterdam())
+    assert [int(value, 16) for value in out["alloc"][OTHER]["storage"].values()] == [42]
+    listed = decode_access_list(bytes.fromhex(out["result"]["blockAccessList"][2:]))
+    assert dict(listed.accounts)[bytes.fromhex(OTHER[2:])].slots == {0: [(1, 42)]}
+    _, without_refused = t8n(txs=[tx(gas=hex(200_000))], **amsterdam())
+    assert without_refused["result"]["blockAccessListHash"] == "0x" + listed.hash.hex()
+
+
+def test_an_access_list_that_the_gas_limit_does_not_cover(t8n):
+    code, said = t8n(**amsterdam(currentGasLimit="5000"))
+    assert code == 2
+    assert "BLOCK_ACCESS_LIST_GAS_LIMIT_EXCEEDED" in said
 
 
 def test_traces(t8n, tmp_path):
