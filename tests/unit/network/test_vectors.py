@@ -207,7 +207,7 @@ def changed(path, value):
     ],
 )
 def test_malformed_files_are_one_line_and_exit_code_2(outcome, content, field):
-    code, _, err = outcome("statetest", content)
+    code, _, err = outcome("statetest", content, "--evm", "plain")  # the native one says when it is compiled
     assert code == 2
     assert field in err
     assert len(err.splitlines()) == 1
