@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import click
 
-from evmesh.network.cli.evm_vectors import GethCommand, parts_of_steps
+from evmesh.network.cli.evm_vectors import GethCommand, parts_of_steps, step_options
 from evmesh.network.failures import BadInput
 from evmesh.network.say import say, say_json
 from evmesh.network.vectors.allocations import Alloc, read_alloc
@@ -53,13 +53,10 @@ Examples:
 @click.option("--sender", help="Address; default: the bytes of 'sender'.")
 @click.option("--receiver", help="Address; default: the bytes of 'receiver'.")
 @click.option("--create", is_flag=True, help="The code is init code.")
-@click.option("--prestate", help="A genesis file with accounts and block fields.")
+@click.option("--prestate", help="A genesis file with accounts and block fields. Its forks do not count: see --fork.")
 @click.option("--fork", "--state.fork", "fork", default=DEFAULT_FORK, show_default=True, help="The fork.")
 @click.option("--json", "--trace", "as_json", is_flag=True, help="Print an EIP-3155 line for each step.")
-@click.option("--nostack", "--trace.nostack", "no_stack", is_flag=True, help="Steps without the stack.")
-@click.option("--memory", "--trace.memory", "memory", is_flag=True, help="Steps with memory.")
-@click.option("--nomemory", "--trace.nomemory", "no_memory", is_flag=True, help="Steps without memory (the default).")
-@click.option("--returndata", "--trace.returndata", "return_data", is_flag=True, help="Steps with the return data.")
+@step_options
 @click.option("--dump", is_flag=True, help="Print the accounts afterwards.")
 @click.option("--statdump", is_flag=True, help="Print gas and time on standard error.")
 def run(as_json: bool, dump: bool, statdump: bool, **flags: Any) -> None:

@@ -12,12 +12,15 @@ from evmesh.network.cli.group import together
 from evmesh.network.cli.vectors import evm_option, run_vectors
 from evmesh.network.vectors.running import Kind
 
+_OPPOSITES: Final = {"nomemory": "--trace.memory", "noreturndata": "--trace.returndata"}
+"""These switches are on by default in geth, so its users write ``--trace.nomemory=false`` to get the memory."""
+
 
 class GethCommand(click.Command):
     """Also accepts switches in the form of Go programs: ``--trace.nomemory=true``."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Replace ``--x=true`` by ``--x``, and remove ``--x=false``."""
+        """Replace ``--x=true`` by ``--x``, and ``--x=false`` by its opposite or by nothing."""
         switches = {
             name
             for parameter in self.params
@@ -27,19 +30,28 @@ class GethCommand(click.Command):
         plain: list[str] = []
         for word in args:
             name, equals, value = word.partition("=")
-            if equals and name in switches and value in ("true", "false"):
-                plain += [name] if value == "true" else []
-            else:
+            if not (equals and name in switches and value in ("true", "false")):
                 plain.append(word)
+            elif value == "true":
+                plain.append(name)
+            elif opposite := _OPPOSITES.get(name.removeprefix("--").removeprefix("trace.")):
+                plain.append(opposite)
         return super().parse_args(ctx, plain)
 
 
+def _switch(name: str, parameter: str, text: str) -> Any:
+    return click.option(f"--trace.{name}", f"--{name}", parameter, is_flag=True, help=text)
+
+
 step_options: Final = together(
-    click.option("--trace.memory", "memory", is_flag=True, help="Steps with memory."),
-    click.option("--trace.nomemory", "no_memory", is_flag=True, help="Steps without memory (the default)."),
-    click.option("--trace.nostack", "no_stack", is_flag=True, help="Steps without the stack."),
-    click.option("--trace.returndata", "return_data", is_flag=True, help="Steps with the return data."),
-    click.option("--trace.noreturndata", "no_return_data", is_flag=True, help="Steps without it (the default)."),
+    _switch("memory", "memory", "Steps with memory."),
+    _switch("nomemory", "no_memory", "Steps without memory (the default)."),
+    _switch("nostack", "no_stack", "Steps without the stack."),
+    _switch("returndata", "return_data", "Steps with the return data."),
+    _switch("noreturndata", "no_return_data", "Steps without it (the default)."),
+    # as in geth, JSON lines never have the storage
+    click.option("--trace.nostorage", "--nostorage", "no_storage", is_flag=True, hidden=True, expose_value=False),
+    click.option("--trace.format", "trace_format", type=click.Choice(["json"]), hidden=True, expose_value=False),
 )
 """What the steps of a trace show. ``parts_of_steps`` reads these options."""
 
@@ -49,7 +61,7 @@ def parts_of_steps(flags: Mapping[str, bool]) -> dict[str, bool]:
     return {
         "stack": not flags["no_stack"],
         "memory": flags["memory"] and not flags["no_memory"],
-        "return_data": flags["return_data"] and not flags.get("no_return_data"),
+        "return_data": flags["return_data"] and not flags["no_return_data"],
     }
 
 
@@ -63,7 +75,6 @@ _options: Final = together(
     click.option("--json", "as_json", is_flag=True, help="JSON (the default)."),
     click.option("--dump", is_flag=True, help="Add the accounts after each case."),
     click.option("--trace", is_flag=True, help="EIP-3155 lines on standard error."),
-    click.option("--trace.format", "trace_format", type=click.Choice(["json"]), default="json", hidden=True),
     step_options,
 )
 _EXAMPLES = """\b

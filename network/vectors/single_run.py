@@ -8,7 +8,7 @@ from typing import Any
 
 from evmesh.network.vectors.allocations import Alloc, alloc_after, reader
 from evmesh.node.crypto.hashes import EMPTY_KECCAK, EMPTY_TRIE_ROOT, keccak256
-from evmesh.node.evm.addresses import create_address
+from evmesh.node.evm.addresses import create_address, delegation_target
 from evmesh.node.evm.call_stack import execute_message
 from evmesh.node.evm.interpreter import Interpreter
 from evmesh.node.evm.machine import Tracer
@@ -86,6 +86,7 @@ def run_once(run: Run, tracer: Tracer | None = None) -> Ran:
 
 
 def _message(run: Run, journal: JournaledState) -> Message:
+    delegated = None
     if run.create:
         target = create_address(run.sender, journal.nonce(run.sender))
         journal.access_address(target)
@@ -93,15 +94,20 @@ def _message(run: Run, journal: JournaledState) -> Message:
     else:
         target = run.receiver
         kind, code, data = CallKind.CALL, journal.code(target), run.data
+        delegated = delegation_target(code) if run.spec.evm.delegations else None
+        if delegated is not None:  # EIP-7702
+            journal.access_address(delegated)
+            code = journal.code(delegated)
     return Message(
         kind=kind,
         caller=run.sender,
         target=target,
-        code_address=target,
+        code_address=delegated or target,
         code=code,
         data=data,
         value=run.value,
         gas=run.gas,
+        disable_precompiles=delegated is not None,
     )
 
 

@@ -260,6 +260,29 @@ def test_run_on_a_prestate_and_dump(capsys, tmp_path):
     assert "EVM gas used:    22105" in err
 
 
+@pytest.mark.parametrize(
+    ("words", "shown"),
+    [
+        (["--trace", "--trace.format=json", "--trace.nostorage", "--trace.noreturndata"], {"stack"}),
+        (["--trace", "--trace.nomemory=false", "--trace.noreturndata=false"], {"stack", "memory", "returnData"}),
+        (["--json", "--nomemory=false", "--noreturndata=true", "--nostack"], {"memory"}),
+        (["--json", "--returndata", "--trace.nostack=false", "--memory=false"], {"stack", "returnData"}),
+    ],
+)
+def test_run_takes_the_trace_options_of_geth(capsys, words, shown):
+    _, out, err = evm_run(capsys, "--code", "5f5f52", *words)
+    assert json.loads(out.splitlines()[-2]).keys() & {"stack", "memory", "returnData"} == shown, err
+
+
+@pytest.mark.parametrize(("fork", "said"), [("Prague", f"0x{int(SENDER, 16):064x}"), ("Cancun", "invalid opcode")])
+def test_run_follows_a_delegation(capsys, tmp_path, fork, said):
+    returns_its_address = "0x305f5260205ff3"
+    alloc = {SENDER: {"code": "0xef0100" + OTHER[2:]}, OTHER: {"code": returns_its_address}}
+    (tmp_path / "genesis.json").write_text(json.dumps({"alloc": alloc}))
+    _, out, _ = evm_run(capsys, "--prestate", str(tmp_path / "genesis.json"), "--receiver", SENDER, "--fork", fork)
+    assert said in out
+
+
 def test_run_creates(capsys):
     # deploys one byte: 0x00
     code, out, _ = evm_run(capsys, "--code", "60016000f3", "--create", "--dump")
