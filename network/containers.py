@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
 
+from evmesh.network.cluster import node_file
 from evmesh.network.cluster.process import write_json
 from evmesh.network.cluster.run_directory import REMOTE_FOLDER, NetworkFile, RunDirectory
 from evmesh.network.failures import BadInput
@@ -21,7 +22,7 @@ from evmesh.network.fork_source import SOURCE_FILE, Source, place_of
 from evmesh.network.manifest import Manifest
 from evmesh.network.provision import Place, provision
 from evmesh.node.chain.pinned_facts import DOOR_FILE
-from evmesh.node.config import LOOPBACK
+from evmesh.node.config import LOOPBACK, ConfigError, load_config
 
 HTTP_PORT: Final = 8545
 P2P_PORT: Final = 30303
@@ -49,7 +50,7 @@ def provision_compose(
     node's folder. Existing folders are not changed. ``seed`` determines the validators' keys.
     """
     if (folder / "network.json").exists():
-        return _provisioned(RunDirectory(folder), manifest)
+        return _provisioned(RunDirectory(folder), manifest, report)
     run, network = _provision(manifest, folder, lambda name: (name, (name, "localhost")), seed, report, REMOTE_HOST)
     for name in manifest.node_names():
         (run.node_dir(name) / "genesis.json").write_bytes(run.genesis_file.read_bytes())
@@ -73,7 +74,9 @@ def provision_kubernetes(
     allowed = tuple(f"{service}{end}" for service in (RPC_SERVICE, SERVICE) for end in ending)
     if (folder / "network.json").exists():
         run = RunDirectory(folder)
-        network = _provisioned(run, manifest)
+        network = _provisioned(run, manifest, report)
+        for node in network.nodes:
+            _allow_hosts(run.config_file(node.name), allowed)
     else:
         run, network = _provision(
             manifest, folder, lambda name: (f"{SERVICE}-{name[1:]}.{SERVICE}", allowed), None, report, REMOTE_SERVICE
@@ -120,14 +123,26 @@ def _provision(
     return run, network
 
 
-def _provisioned(run: RunDirectory, manifest: Manifest) -> NetworkFile:
+def _provisioned(run: RunDirectory, manifest: Manifest, report: Callable[[str], None]) -> NetworkFile:
     """The network that is there already. Only the URLs of another chain can change."""
+    report(f"note: {run.path} has a network already, so its keys, genesis and settings stay; delete it for a new one")
     folder = run.path / REMOTE_FOLDER
     if manifest.fork_url and (folder / SOURCE_FILE).exists():
         _check_remote(manifest)
         source = Source.read(folder)
         replace(source, urls=manifest.fork_url, headers=manifest.fork_header or source.headers).write(folder)
     return run.network()
+
+
+def _allow_hosts(config: Path, names: tuple[str, ...]) -> None:
+    """Add names under which a node answers JSON-RPC. Those that it has stay, because users can add their own."""
+    try:
+        before = load_config(config).rpc.allowed_hosts
+    except ConfigError as error:
+        raise BadInput(str(error), "correct the file") from None
+    if missing := [name for name in names if name not in before]:
+        hosts = json.dumps([*before, *missing])
+        config.write_text(node_file.with_setting(node_file.read(config), "rpc", "allowed_hosts", hosts), "utf-8")
 
 
 def _check_remote(manifest: Manifest) -> None:

@@ -23,6 +23,7 @@ from evmesh.network.manifest import GENESIS_FILE, Manifest
 from evmesh.node.evm.native import choice, elf, object_file
 from evmesh.node.runtime.platform import chosen, limits
 from evmesh.node.runtime.platform.file_systems import remote_file_system
+from evmesh.node.types.engines import ENGINES, POS
 from evmesh.node.version import VERSION
 
 _PACKAGES = (
@@ -244,6 +245,11 @@ def _provision_external(manifest: Manifest, folder: Path, out: Output) -> None:
         raise BadInput("--external writes a genesis file, so it takes none", "leave --genesis away")
     if manifest.is_forked:
         raise BadInput("another client cannot read another chain's state", "leave --fork-url away")
+    if not ENGINES[manifest.consensus].runs_elsewhere:
+        raise BadInput(
+            "another client needs the engine pos, which cannot have this block time",
+            f"use a --block-time from {POS.block_time_ms_min // 1000} to {POS.block_time_ms_max // 1000}",
+        )
     document = write_external(manifest, folder)
     genesis, secret = folder / GENESIS_FILE, folder / JWT_FILE
     port = 8551

@@ -180,6 +180,13 @@ def test_the_command_for_another_client_has_the_settings_that_its_genesis_file_l
     assert "evmesh up --nodes 2 --block-time 2 --client n1=" in out
 
 
+def test_another_client_needs_a_block_time_that_pos_can_have(capsys, tmp_path):
+    code, _, err = outcome(capsys, "provision", "--external", str(tmp_path / "other"), "--block-time", "0.25")
+    assert code == 2
+    assert "--block-time from 1 to 60" in err
+    assert not (tmp_path / "other").exists()
+
+
 def test_another_clients_genesis_file_only_changes_with_the_settings(capsys, tmp_path):
     file = tmp_path / "genesis.json"
     outcome(capsys, "provision", "--external", str(tmp_path))

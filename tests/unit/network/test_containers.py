@@ -95,6 +95,23 @@ def test_a_second_time_keeps_keys_and_takes_the_new_image(tmp_path):
     assert yaml.safe_load((folder / "kustomization.yaml").read_text())["images"][0]["newTag"] == "2"
 
 
+def test_nodes_answer_under_the_names_of_a_new_namespace(tmp_path):
+    provision_kubernetes(small(), tmp_path, namespace="dev")
+    config = tmp_path / "n1" / "node.toml"
+    config.write_text(config.read_text().replace('"evmesh-rpc",', '"evmesh-rpc", "rpc.example.org",'))
+    provision_kubernetes(small(), tmp_path, namespace="staging")
+    assert {"evmesh-rpc.staging", "rpc.example.org"} <= set(load_config(config).rpc.allowed_hosts)
+
+
+@pytest.mark.parametrize("provision", [provision_compose, provision_kubernetes])
+def test_a_second_time_says_that_the_settings_stay(tmp_path, provision):
+    said = []
+    provision(small(2), tmp_path, report=said.append)
+    assert not said
+    provision(small(3), tmp_path, report=said.append)
+    assert "settings stay" in said[0]
+
+
 @pytest.mark.parametrize("image", ["", ":tag", "a b", "host/"])
 def test_what_is_no_image_is_refused(tmp_path, image):
     with pytest.raises(BadInput, match="name of an image"):
