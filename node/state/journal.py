@@ -219,12 +219,12 @@ class JournaledState:
         account.balance = balance
 
     def add_balance(self, address: Address, amount: int) -> None:
-        """Add wei to the balance. Touches the account, also for 0."""
+        """Add wei to the balance, modulo 2^256 as in geth and the native machine. Touches the account, also for 0."""
         self.touch(address)
         if amount:
             account = self._accounts[address]
             self._undo.append((account, "balance", account.balance))
-            account.balance += amount
+            account.balance = (account.balance + amount) & U256_MAX
 
     def sub_balance(self, address: Address, amount: int) -> None:
         """Subtract wei; the caller has checked the balance. Touches the account, also for 0."""

@@ -105,6 +105,17 @@ def same(machine: NativeMachine, txs: list[Transaction], spec: Spec = osaka.SPEC
     return world
 
 
+@pytest.mark.parametrize("spec", [osaka.SPEC, amsterdam.SPEC], ids=lambda spec: spec.name)
+@pytest.mark.parametrize(("to", "value"), [(NOBODY, 1), (NOBODY, 5), (BURNER, 5)], ids=["to 0", "to 4", "burner"])
+def test_a_balance_wraps_around(native_machine: NativeMachine, spec: Spec, to: Address, value: int) -> None:
+    """Tests give accounts the largest balance. A transfer, SELFDESTRUCT or the tip then adds to it."""
+    world = World(ALLOC | dict.fromkeys((NOBODY, COINBASE), GenesisAccount(balance=2**256 - 1)), spec)
+    built = world.build([transaction(to=to, value=value, gas_limit=300_000)])
+    assert world.apply(built.block, native_machine) == built.result
+    world.accept(built.block, built.result)
+    assert world.view().account(COINBASE).balance == built.result.receipts[0].cumulative_gas_used * 2 * GWEI - 1
+
+
 def counted(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
     """Whether each transaction ran on the tables."""
     seen: list[bool] = []
