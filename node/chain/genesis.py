@@ -84,7 +84,7 @@ class ConsensusRules:
     def adjusted(self, schedule: ForkSchedule) -> ForkSchedule:
         """The fork schedule with the differences that this network wants."""
         if self.dev:
-            schedule = schedule.allowing(UNSIGNED).with_rules(_with_any_gas_limit)
+            schedule = schedule.allowing(UNSIGNED).with_rules(_always_buildable)
         if self.code_size_limit:
             size = self.code_size_limit
             schedule = schedule.with_rules(lambda spec: _with_code_size(spec, size))
@@ -103,9 +103,12 @@ class ConsensusRules:
         return bool(self.mining)
 
 
-def _with_any_gas_limit(spec: Spec) -> Spec:
-    """Tests set gas limits for one or two transfers, which do not cover the access list of an empty block."""
-    return spec.evolve(access_list_items_min=LOW_GAS_LIMIT // GAS_PER_ITEM) if spec.access_lists else spec
+def _always_buildable(spec: Spec) -> Spec:
+    """Rules with which an empty block is valid, whatever gas limit and system contracts a test has set."""
+    return spec.evolve(
+        access_list_items_min=LOW_GAS_LIMIT // GAS_PER_ITEM,
+        requests=tuple(replace(source, may_fail=True) for source in spec.requests),
+    )
 
 
 def _with_code_size(spec: Spec, size: int) -> Spec:

@@ -59,6 +59,8 @@ class RequestSource:
     address: Address
     from_logs: bool = False
     """Deposits come from logs (EIP-6110), other requests from a system call (EIP-7002, EIP-7251)."""
+    may_fail: bool = False
+    """A missing or faulty contract gives no requests, but the block is valid. Only development chains set it."""
 
 
 @guarded

@@ -125,7 +125,12 @@ def collect_requests(
     """
     requests: list[bytes] = []
     for source in spec.requests:
-        data = _deposits(logs, source) if source.from_logs else _call_request_contract(source, call, code_of)
+        try:
+            data = _deposits(logs, source) if source.from_logs else _call_request_contract(source, call, code_of)
+        except InvalidBlock:
+            if not source.may_fail:
+                raise
+            continue
         if data:
             requests.append(bytes((source.request_type,)) + data)
     return tuple(requests)
