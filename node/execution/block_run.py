@@ -148,6 +148,7 @@ class BlockRun:
         )
         if tx.type == UNSIGNED and tx.to == ORDERS:
             self.settle()
+            self._advance_access_index()
             self._apply_orders(tx)
         return self.apply_checked(checked, tracer)
 

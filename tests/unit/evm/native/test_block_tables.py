@@ -24,11 +24,12 @@ from evmesh.node.state.genesis_state import GenesisAccount
 from evmesh.node.state.view import TrieView
 from evmesh.node.trie.nodes import MissingNode
 from evmesh.node.types.invalid import InvalidBlock
-from evmesh.node.types.operations import SetBalance
-from evmesh.node.types.transactions import ACCESS_LIST, Transaction
+from evmesh.node.types.operations import ORDERS, SetBalance, encode_operations
+from evmesh.node.types.transactions import ACCESS_LIST, UNSIGNED, Transaction
 from tests.unit.evm.program import call_operation, operation, program, push, returning, store_code
 from tests.unit.execution.world import (
     BEACON_ROOTS,
+    CHAIN_ID,
     COINBASE,
     NOBODY,
     SENDERS,
@@ -114,6 +115,16 @@ def test_a_balance_wraps_around(native_machine: NativeMachine, spec: Spec, to: A
     assert world.apply(built.block, native_machine) == built.result
     world.accept(built.block, built.result)
     assert world.view().account(COINBASE).balance == built.result.receipts[0].cumulative_gas_used * 2 * GWEI - 1
+
+
+def test_what_an_order_changes_is_listed_under_its_transaction(native_machine: NativeMachine) -> None:
+    world = World(ALLOC, amsterdam.SPEC.evolve(transaction_types=(UNSIGNED,)))
+    fields = {"type": UNSIGNED, "gas_limit": 100_000, "to": ORDERS, "value": 0, "origin": SENDERS[0]}
+    fields |= {"max_fee_per_gas": 0, "max_priority_fee_per_gas": 0, "chain_id": CHAIN_ID}
+    txs = [Transaction(nonce=n, data=encode_operations([SetBalance(NOBODY, 5 + n)]), **fields) for n in range(2)]
+    built = world.build(txs)
+    assert dict(built.result.access_list.accounts)[NOBODY].balances == [(1, 5), (2, 6)]
+    assert world.apply(built.block, native_machine) == built.result
 
 
 def counted(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
