@@ -28,8 +28,7 @@ NOT_DEV: Final = (
     "this network was started without --dev, so its state cannot be changed and accounts cannot be impersonated"
 )
 AT_ITS_OWN_PACE: Final = (
-    "this network makes blocks at its own pace, so this cannot be set; start one with blocks on demand: "
-    "evmesh up --dev --consensus bft"
+    "this network makes blocks at its own pace, but this method needs blocks on demand: evmesh up --dev --consensus bft"
 )
 INCLUDED_WITHIN_MS: Final = 25_000
 BLOCKS_MAX: Final = 256
