@@ -129,9 +129,10 @@ def test_a_crash(evmesh):
 |---|---|
 {options}
 
-In the simulator the same seed repeats a failing run. The seed of each test depends on this option and on the test's
-name. The report of a failed test has the command that repeats it, and the last log lines of its nodes. The session
-fixture `evmesh_start` starts further networks: `evmesh_start(nodes=7, seed=3)`.
+In the simulator the same seed repeats a failing run, if [the EVM](EVM.md#two-machines) is also the same: with the plain
+one, a gas estimate can take more virtual time. The seed of each test depends on this option and on the test's name. The
+report of a failed test has the command that repeats it, and the last log lines of its nodes. The session fixture
+`evmesh_start` starts further networks: `evmesh_start(nodes=7, seed=3)`.
 """
 
 

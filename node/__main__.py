@@ -24,7 +24,6 @@ from evmesh.node.chain.genesis import Genesis, GenesisError
 from evmesh.node.chain.store import CorruptDatabase
 from evmesh.node.config import SETUP_FILE, ConfigError, NodeConfig, load_config
 from evmesh.node.datadir import DATABASE_FOLDER, ChainServer, DataDir, EngineAddress, read_genesis
-from evmesh.node.evm.native import choice
 from evmesh.node.execution_client import ExecutionClient
 from evmesh.node.joining import Joining
 from evmesh.node.keys import NEW_KEYS_FILE, KeyFileError, read_key, read_keys, write_key
@@ -134,8 +133,6 @@ def run(
     """
     try:
         config = load_config(config_path)
-        if not config.node.evm:
-            config = replace(config, node=replace(config.node, evm=choice.from_environment()))
         genesis = change_genesis(load_genesis(config))
         runtime = runtime or system_runtime()
         log = Log(runtime.clock, config.node.name, config.node.log_level, config.node.log_format)
@@ -148,7 +145,7 @@ def run(
         more_keys = [read_key(Path(text)) for text in config.consensus.validator_key_files]
         jwt_file = config.execution.jwt_secret_file
         jwt_secret = read_key(Path(jwt_file), private=False) if jwt_file else b""
-    except (ConfigError, GenesisError, KeyFileError, choice.NoSuchMachine) as error:
+    except (ConfigError, GenesisError, KeyFileError) as error:
         return _refused(str(error), UNUSABLE)
 
     def service() -> Service:

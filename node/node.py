@@ -397,9 +397,10 @@ class Node:
 
 
 def machine_of(config: NodeConfig, log: Log) -> VirtualMachine:
-    """The EVM that the configuration selects. Raises ConfigError."""
+    """The EVM that the configuration selects, or else EVMESH_EVM. Raises ConfigError."""
     try:
-        vm = choice.machine(choice.read_choice(config.node.evm, "node.evm"), lambda line: log.info(line))
+        wanted = choice.read_choice(config.node.evm, "node.evm") if config.node.evm else choice.from_environment()
+        vm = choice.machine(wanted, lambda line: log.info(line))
     except choice.NoSuchMachine as error:
         raise ConfigError(str(error)) from None
     if outdated := choice.without_effect(config.node.evm, config.node.hot):

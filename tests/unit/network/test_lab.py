@@ -305,3 +305,9 @@ def test_nodes_that_refuse_the_blocks_of_a_liar_are_not_blamed():
             net.sleep(1)
         net.honest(3)
         net.wait_until(lambda: not net[0].rpc("evmesh_consensus")["refusedBlocks"])
+
+
+def test_simulated_nodes_use_the_evm_of_the_environment(monkeypatch):
+    monkeypatch.setenv("EVMESH_EVM", "plain")
+    with Network(on="simulator", nodes=1) as net:
+        assert net[0].rpc("evmesh_status")["evm"] == "plain"
