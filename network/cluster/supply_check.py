@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from evmesh.network.client import NodeClient, RpcError
 from evmesh.network.invariants import BlockFacts, Invariant, InvariantViolated
+from evmesh.node.primitives.scalars import U256_MOD
 
 TRANSACTIONS_MAX: Final = 16
 GAS_MAX: Final = 3_000_000
@@ -45,7 +46,7 @@ def check_supply(client: NodeClient, block: BlockFacts) -> bool:
     changed = sum(change_of(trace["result"]) for trace in traces)
     if changed < -burnt and _may_destroy(client, block):
         return False
-    if changed != -burnt:
+    if (changed + burnt) % U256_MOD:  # a balance wraps around at 2^256
         raise InvariantViolated(
             Invariant.SUPPLY,
             f"in {block}, as {client.name} executes it, all balances together change by {changed} wei, "
