@@ -117,7 +117,7 @@ def check_gas_limit(tx: Transaction, spec: Spec, sender: Address | None = None) 
     most = spec.execution_gas_max
     if most is not None and max(intrinsic, floor) > most:
         raise InvalidTransaction(
-            TransactionReason.GAS_LIMIT_EXCEEDS_MAXIMUM, needed=max(intrinsic, floor), maximum=most
+            TransactionReason.GAS_LIMIT_EXCEEDS_MAXIMUM, gas_limit=max(intrinsic, floor), maximum=most
         )
     return intrinsic, floor
 

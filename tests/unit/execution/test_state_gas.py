@@ -7,6 +7,7 @@ from evmesh.node.evm.outcome import Halt
 from evmesh.node.evm.transfer_logs import EMITTER, TRANSFER_TOPIC
 from evmesh.node.execution.calls import CallRequest, CallSetup, estimate_gas
 from evmesh.node.execution.context import ExecutionContext
+from evmesh.node.execution.geth_words import geth_message
 from evmesh.node.execution.transaction import apply_transaction
 from evmesh.node.execution.validity import check_transaction
 from evmesh.node.forks import amsterdam
@@ -112,3 +113,9 @@ def test_estimates_know_of_state_gas(to, value, data, gas):
     setup = CallSetup(World(ALLOC).view(), ExecutionContext(context.block, amsterdam.SPEC, Interpreter()), 50_000_000)
     request = CallRequest(sender=SENDERS[0], to=to, value=value, data=data)
     assert estimate_gas(request, setup, error_per_mille=0) == gas
+
+
+def test_the_error_for_too_much_calldata_names_the_gas_that_it_needs():
+    with pytest.raises(InvalidTransaction) as refused:
+        run(transaction(to=STORES, value=0, gas_limit=20_000_000, data=bytes(300_000)))
+    assert geth_message(refused.value).endswith(f"(cap: {EXECUTION_MAX}, tx: {15_000 + 64 * 300_000})")
