@@ -51,8 +51,22 @@ def with_needs(
         report(f"warning: {path}: the chain will stop at the fork unless these contracts are deployed before: {named}")
     whole = replace(genesis, alloc={**genesis.alloc, **{contract.address: contract.account for contract in missing}})
     for fork, timestamp, spec in _forks(genesis):
-        _try_block(whole, path, fork, timestamp, spec)
+        try:
+            _try_block(whole, path, fork, timestamp, spec)
+        except GasLimitTooLow as error:  # a network without blocks can still answer calls on the file's state
+            report(f"warning: {path}: {error.message}; {error.hint}")
     return document
+
+
+class GasLimitTooLow(BadInput):
+    """The gas limit does not cover the access list of an empty block."""
+
+
+def check_gas_limit(document: dict[str, Any], path: Path) -> None:
+    """Check that all forks of a genesis file that evmesh has made can have blocks. Raises GasLimitTooLow."""
+    genesis = genesis_from_json(document)
+    for fork, timestamp, spec in _forks(genesis):
+        _try_block(genesis, path, fork, timestamp, spec)
 
 
 @frozen
@@ -133,7 +147,7 @@ def _try_block(genesis: Genesis, path: Path, fork: str, timestamp: int, spec: Sp
     except InvalidBlock as refusal:
         contract, items = refusal.facts.get("contract"), refusal.facts.get("items")
         if isinstance(items, int):
-            raise BadInput(
+            raise GasLimitTooLow(
                 f"a gas limit of {genesis.gas_limit} allows no block under {fork.removesuffix('Time')}: "
                 f"even an empty one has {items} items in its access list, and each needs {GAS_PER_ITEM} gas (EIP-7928)",
                 f"set a gas limit of at least {items * GAS_PER_ITEM}",

@@ -214,9 +214,9 @@ def provision(
     else:
         document = _genesis(manifest, validators, report)
     if manifest.genesis is None and manifest.gas_limit < LOW_GAS_LIMIT:
-        from evmesh.network.fork_needs import with_needs  # imported here: it brings the whole EVM with it
+        from evmesh.network.fork_needs import check_gas_limit  # imported here: it brings the whole EVM with it
 
-        with_needs(document, run.genesis_file, add=False)  # refuses a limit with which a fork can have no block
+        check_gas_limit(document, run.genesis_file)
     # not before: after a mistake in the settings, the same folder can be used again
     write_secret(run.path / "validators.seed", seed.hex())
     write_json(run.genesis_file, document)

@@ -17,9 +17,9 @@ CONSOLIDATIONS = prague.CONSOLIDATION_REQUESTS.address
 BLOBS = {"target": 6, "max": 9, "baseFeeUpdateFraction": 5_007_716}
 
 
-def write(path, alloc=None, **config):
+def write(path, alloc=None, gas_limit=30_000_000, **config):
     config = {"chainId": 77, "terminalTotalDifficulty": 0, "shanghaiTime": 0, "cancunTime": 0} | config
-    header = {"gasLimit": "0x1c9c380", "difficulty": "0x0", "timestamp": "0x5"}
+    header = {"gasLimit": hex(gas_limit), "difficulty": "0x0", "timestamp": "0x5"}
     path.write_text(json.dumps(header | {"config": config, "alloc": alloc or {}}))
     return path
 
@@ -102,3 +102,8 @@ def test_without_additions_amsterdam_is_refused_or_warned_of(start):
     alloc = {"0x" + address.hex(): {"balance": "0x0", "code": "0x00"} for address in (WITHDRAWALS, CONSOLIDATIONS)}
     _, told = start(alloc=alloc, settings=settings, **AMSTERDAM)
     assert any("will stop" in line and "EIP-8282" in line for line in told)
+
+
+def test_a_gas_limit_that_allows_no_block_is_only_a_warning(start):
+    _, told = start(gas_limit=30_000, pragueTime=0, osakaTime=0, amsterdamTime=0)
+    assert any(line.startswith("warning") and "allows no block under amsterdam" in line for line in told)
