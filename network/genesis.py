@@ -18,7 +18,7 @@ from evmesh.network.user_files import number_of, read_json
 from evmesh.node.consensus.validator_contract import VALIDATOR_CONTRACT, initial_storage
 from evmesh.node.consensus.validators import Validator, ValidatorSet
 from evmesh.node.primitives.foreign_json import GENESIS_BYTES_MAX
-from evmesh.node.primitives.scalars import ZERO_ADDRESS, Address
+from evmesh.node.primitives.scalars import U63_MAX, ZERO_ADDRESS, Address
 from evmesh.node.types.engines import ENGINES
 
 BEACON_ROOTS: Final = "0x000F3df6D732807Ef1319fB7B8bB8522d0Beac02"
@@ -146,6 +146,10 @@ def adopt_genesis(
     chain_id = config["chainId"]
     if isinstance(chain_id, bool) or not isinstance(chain_id, int) or chain_id < 1:
         raise BadInput(f"{path}: config.chainId is {chain_id!r}, not a positive whole number")
+    if chain_id > U63_MAX and manifest.nodes > 1:
+        raise BadInput(
+            f"{path}: config.chainId is {chain_id}, and nodes cannot connect with one above 2^63 - 1", "use a lower one"
+        )
     if "chain_id" in manifest.given and chain_id != manifest.chain_id:
         raise BadInput(f"{path} is for chain {chain_id}, --chain-id says {manifest.chain_id}", "leave out --chain-id")
     alloc = dict(document.get("alloc", {}))

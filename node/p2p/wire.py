@@ -19,6 +19,7 @@ import msgpack
 from evmesh.node.p2p.identity import NODE_ID_BYTES, NodeId
 from evmesh.node.p2p.session import PLAINTEXT_BYTES_MAX
 from evmesh.node.primitives.frozen import frozen
+from evmesh.node.primitives.scalars import U63_MAX
 from evmesh.node.runtime.addresses import split_address
 
 PAYLOAD_BYTES_MAX: Final = 12 * 1024 * 1024
@@ -35,7 +36,6 @@ NAME_LENGTH_MAX: Final = 64
 IDS_MAX: Final = 512
 NEIGHBOURS_MAX: Final = 256
 MESSAGE_ID_BYTES: Final = 20
-U63_MAX: Final = 2**63 - 1
 
 MessageId = NewType("MessageId", bytes)
 """The first 20 bytes of SHA-256 of topic and payload."""

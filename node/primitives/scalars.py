@@ -12,6 +12,7 @@ Address = NewType("Address", bytes)
 Hash32 = NewType("Hash32", bytes)
 """32 bytes."""
 
+U63_MAX: Final = 2**63 - 1
 U64_MAX: Final = 2**64 - 1
 U256_MAX: Final = 2**256 - 1
 U256_MOD: Final = 2**256

@@ -107,3 +107,10 @@ def test_without_additions_amsterdam_is_refused_or_warned_of(start):
 def test_a_gas_limit_that_allows_no_block_is_only_a_warning(start):
     _, told = start(gas_limit=30_000, pragueTime=0, osakaTime=0, amsterdamTime=0)
     assert any(line.startswith("warning") and "allows no block under amsterdam" in line for line in told)
+
+
+def test_a_chain_id_that_peers_cannot_exchange_needs_a_single_node(start):
+    with pytest.raises(BadInput, match="chainId"):
+        start(chainId=2**63, settings={"nodes": 2})
+    assert start(chainId=2**63)[0].chain_id == 2**63
+    assert start(chainId=2**63 - 1, settings={"nodes": 2})[0].chain_id == 2**63 - 1
