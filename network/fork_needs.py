@@ -63,7 +63,7 @@ class GasLimitTooLow(BadInput):
 
 
 def check_gas_limit(document: dict[str, Any], path: Path) -> None:
-    """Check that all forks of a genesis file that evmesh has made can have blocks. Raises GasLimitTooLow."""
+    """Raise GasLimitTooLow if a fork can have no block. For genesis files that evmesh has made."""
     genesis = genesis_from_json(document)
     for fork, timestamp, spec in _forks(genesis):
         _try_block(genesis, path, fork, timestamp, spec)

@@ -148,11 +148,11 @@ def _within_list_size(
             refusal = InvalidTransaction(TransactionReason.GAS_ALLOWANCE_EXCEEDED, access_list_items_max=items_max)
             body.skipped[:0] = [(tx, refusal) for tx in left_out.values()]  # first: callers report the first refusal
             return body
-        tx = _first_too_many(execute, body.included, items_max)
+        tx = _first_over_limit(execute, body.included, items_max)
         left_out[tx.hash] = tx
 
 
-def _first_too_many(execute: Callable[..., _Body], included: list[Transaction], items_max: int) -> Transaction:
+def _first_over_limit(execute: Callable[..., _Body], included: list[Transaction], items_max: int) -> Transaction:
     """The transaction after which the list has more than ``items_max`` items."""
     ends = range(1, len(included))
     return included[bisect_right(ends, items_max, key=lambda end: execute(included[:end]).items)]

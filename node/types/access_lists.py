@@ -14,7 +14,10 @@ from evmesh.node.primitives.scalars import Address, Hash32
 GAS_PER_ITEM: Final = 2_000
 """The gas for each account and slot of the list. Together they must not exceed the block's gas limit."""
 LOW_GAS_LIMIT: Final = 2_000_000
-"""Code pays at least 2,100 gas for an item. From this limit on, the other 100 cover the items of system calls."""
+"""Below this gas limit a list can get too long, because no gas pays for the items of system calls.
+
+Transactions pay at least 2,100 gas for an item, so a higher limit leaves room for some 50 more.
+"""
 
 Changes: TypeAlias = list[tuple[int, int]]
 """(index, new value) pairs: index 0 for changes before the transactions, n for the n-th transaction, the last after."""
