@@ -184,7 +184,7 @@ class Chain:
         self._candidates.add(Candidate(block, (), genesis.state, None, (), access_list))
 
     def is_left_out(self, tx: Transaction) -> bool:
-        """Whether this node leaves the transaction out of its blocks: it takes too long, or lacks state."""
+        """Whether this node leaves the transaction out: it is too slow, makes blocks invalid, or lacks state."""
         return self._payloads.is_left_out(tx)
 
     async def forkchoice_updated(

@@ -7,6 +7,7 @@ build_payload: build_block in a worker -> candidate (never executed twice)
 from __future__ import annotations
 
 import asyncio
+from bisect import bisect_left
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import field
@@ -55,7 +56,7 @@ class PayloadStatus:
 
 ALONE_MS_MAX: Final = 10_000
 """A transaction that takes longer would delay every block that includes it. The node tries it once, then omits it."""
-TOO_SLOW_MAX: Final = 1024
+LEFT_OUT_MAX: Final = 1024
 AT_ONCE_GAS_MAX: Final = 1_000_000
 """Takes some milliseconds, or a tenth of a second in the worst case."""
 
@@ -91,8 +92,8 @@ class Payloads:
         self._publish = publish
         self.head_of_chain: Callable[[], Header]
         """Set by the chain."""
-        self._too_slow: dict[Hash32, None] = {}
-        """Hashes of transactions that took longer than ALONE_MS_MAX, oldest first."""
+        self._left_out: dict[Hash32, None] = {}
+        """Hashes of transactions that took longer than ALONE_MS_MAX or made a block invalid, oldest first."""
         self.bad_blocks = BadBlocks()
         self._pinned = pinned
         self.ahead = None if pinned is None else ReadingAhead(pinned, runtime, log, self._rehearse)
@@ -251,7 +252,6 @@ class Payloads:
         """Build without the transactions that lack facts of the pinned block."""
         gas = sum(tx.gas_limit for tx in candidates)
         while True:
-            self._tried = None
             try:
                 return await self._run(gas, self._build, parent, attributes, candidates, deadline_ms)
             except NotHere as missing:
@@ -268,25 +268,40 @@ class Payloads:
     ) -> BuiltBlock:
         clock = self._runtime.clock
         spec = self._rules.next_spec(parent, attributes.timestamp)
-        return build_block(
-            self.parent(parent),
-            attributes,
-            self._without_slow(candidates, with_held),
-            spec,
-            self._vm,
-            lambda: clock.monotonic_ms() < deadline_ms,
-        )
+
+        def build(some: Sequence[Transaction], has_time: Callable[[], bool] = lambda: True) -> BuiltBlock:
+            self._tried = None
+            offered = self._without_left_out(some, with_held)
+            return build_block(self.parent(parent), attributes, offered, spec, self._vm, has_time)
+
+        while True:
+            try:
+                return build(candidates, lambda: clock.monotonic_ms() < deadline_ms)
+            except InvalidBlock as refusal:
+                # search only as far as the builder came, so that no try takes longer than the first
+                taken = candidates if self._tried is None else candidates[: candidates.index(self._tried)]
+                culprit = _first_invalid(build, taken)
+                if culprit is None:
+                    raise
+                self._leave_out(culprit, "makes its block invalid", why=str(refusal))
+                candidates = [tx for tx in candidates if tx is not culprit]
+
+    def _leave_out(self, tx: Transaction, problem: str, **facts: object) -> None:
+        self._log.warning(f"a transaction {problem}: no more blocks with it", tx=tx.hash, **facts)
+        self._left_out[tx.hash] = None
+        if len(self._left_out) > LEFT_OUT_MAX:
+            del self._left_out[next(iter(self._left_out))]
 
     def is_left_out(self, tx: Transaction) -> bool:
-        """Whether it took longer than ALONE_MS_MAX in an earlier block, or lacks facts of the pinned block."""
-        return tx.hash in self._too_slow or (self.ahead is not None and tx.hash in self.ahead)
+        """Whether it took too long in an earlier block or made it invalid, or lacks facts of the pinned block."""
+        return tx.hash in self._left_out or (self.ahead is not None and tx.hash in self.ahead)
 
-    def _without_slow(self, candidates: Sequence[Transaction], with_held: bool) -> Iterator[Transaction]:
-        """Yield transactions that are not too slow. Times each: the builder executes it before it takes the next."""
+    def _without_left_out(self, candidates: Sequence[Transaction], with_held: bool) -> Iterator[Transaction]:
+        """Yield the candidates for a block. Times each: the builder executes it before it takes the next."""
         clock = self._runtime.clock
         ended_ms = clock.monotonic_ms()
         for tx in candidates:
-            left_out = (tx.hash in self._too_slow) if with_held else self.is_left_out(tx)
+            left_out = (tx.hash in self._left_out) if with_held else self.is_left_out(tx)
             if left_out:
                 continue
             self._tried = tx
@@ -294,13 +309,24 @@ class Payloads:
             began_ms, ended_ms = ended_ms, clock.monotonic_ms()
             elapsed_ms = ended_ms - began_ms
             if elapsed_ms > ALONE_MS_MAX:
-                self._log.warning(
-                    "a transaction takes too long here: no more blocks with it", tx=tx.hash, ms=elapsed_ms
-                )
-                self._too_slow[tx.hash] = None
-                if len(self._too_slow) > TOO_SLOW_MAX:
-                    del self._too_slow[next(iter(self._too_slow))]
+                self._leave_out(tx, "takes too long here", ms=elapsed_ms)
         self._tried = None
+
+
+def _first_invalid(
+    build: Callable[[Sequence[Transaction]], BuiltBlock], transactions: Sequence[Transaction]
+) -> Transaction | None:
+    """Of the transactions of an invalid block, the one that makes it invalid. None if an empty block is, too."""
+
+    def is_invalid(count: int) -> bool:
+        try:
+            build(transactions[:count])
+        except InvalidBlock:
+            return True
+        return False
+
+    count = bisect_left(range(len(transactions)), True, key=is_invalid)
+    return transactions[count - 1] if count else None
 
 
 def _candidate(block: Block, result: BlockResult, operations: tuple[Operation, ...]) -> Candidate:
