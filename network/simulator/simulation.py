@@ -22,6 +22,7 @@ from contextvars import Context
 from dataclasses import replace
 from typing import Any, Final, Self
 
+from evmesh.network.failures import BadInput
 from evmesh.network.faults.link_policy import LinkCondition, LinkPolicy
 from evmesh.network.invariants import BlockFacts, Invariant, InvariantViolated, Judge
 from evmesh.network.simulator.blueprint import Blueprint, NodePlan, make_blueprint
@@ -34,6 +35,7 @@ from evmesh.node.chain.feed import Finalized, NewHead, News
 from evmesh.node.chain.ledger import Ledger
 from evmesh.node.config import NodeConfig
 from evmesh.node.consensus.engine import Engine
+from evmesh.node.evm.native import choice
 from evmesh.node.joining import Joining
 from evmesh.node.node import MakeSwitch, Node
 from evmesh.node.p2p.switch import Switch
@@ -72,6 +74,14 @@ def _decisions(ledger: Ledger, after: int) -> list[BlockFacts]:
     return [BlockFacts(header.number, header.hash, header.parent_hash, header.state_root) for header in headers]
 
 
+def _check_evm() -> None:
+    """Raises BadInput if EVMESH_EVM names no machine that can run. In a node, that would look like a bug."""
+    try:
+        choice.machine(choice.from_environment(), lambda line: None)
+    except choice.NoSuchMachine as error:
+        raise BadInput(str(error), f"unset {choice.VARIABLE}") from None
+
+
 class Simulation:
     """A cluster under one seed. A context manager: leaving it ends all nodes."""
 
@@ -86,6 +96,7 @@ class Simulation:
         trace_to: Callable[[str], object] | None = None,
         log_to: Callable[[str], object] | None = None,
     ) -> None:
+        _check_evm()
         self.seed = seed
         self.blueprint = blueprint or make_blueprint(seed, nodes)
         self.world = World(seed, LinkPolicy(links), shuffle, trace_to)

@@ -228,3 +228,12 @@ def test_each_seed_has_a_scenario_for_a_short_time(engine, until_ms):
 def test_a_time_beyond_the_limit_is_refused_before_faults_are_drawn_for_it():
     with pytest.raises(BadPlan, match="at most 1000000 s"):
         chosen_scenario("bft", 1, 0, None, 10**9 + 1, None)
+
+
+def test_an_unknown_evm_is_bad_input_and_no_failure_of_the_code(capsys, monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("EVMESH_EVM", "fast")
+    code, _, err = simulate(capsys, "--until", "1s")
+    assert code == 2
+    assert "EVMESH_EVM: 'fast' is not one of" in err
+    assert not list(tmp_path.iterdir())
