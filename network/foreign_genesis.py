@@ -141,6 +141,8 @@ def read_foreign(path: Path, needs_config: bool = True) -> ForeignGenesis:
             root["alloc"] = _alloc(root["alloc"])
     except BadInput as error:
         raise BadInput(f"{path}: {error.message}", error.hint) from None
+    if any(key.lower() == "slotnumber" and number_of(value, 0) for key, value in document.items()):
+        notes.append("slotNumber is left out: under Amsterdam, block 0 gets slot number 0")
     if number_of(root.get("gasLimit"), 1) == 0:
         root["gasLimit"] = hex(GAS_LIMIT_OF_ZERO)
     return ForeignGenesis(path, root, notes)

@@ -147,3 +147,11 @@ def test_a_setting_that_the_file_overrules_is_reported(tmp_path):
 def test_a_header_with_which_nothing_happens_gets_a_warning(tmp_path, header, engine, warning):
     _, told = adopted(tmp_path, FORMS["ethash"] | header, consensus=engine)
     assert warning in told if warning else "warning" not in told
+
+
+@pytest.mark.parametrize(
+    ("header", "told_of_it"), [({"slotNumber": 7}, True), ({"SlotNumber": "0x7"}, True), ({"slotNumber": "0x0"}, False)]
+)
+def test_a_slot_number_is_not_left_out_silently(tmp_path, header, told_of_it):
+    _, told = adopted(tmp_path, FORMS["ethash"] | header)
+    assert ("slotNumber is left out" in told) == told_of_it
