@@ -40,9 +40,8 @@ def inject(run: RunDirectory, out: Output, plan: Path, leave: bool) -> None:
 
     failed = play(run, read_plan(plan), leave, show_step)
     if failed:
-        raise Failure(
-            f"{len(failed)} of {len(steps)} steps could not be done: {failed[0]}", "evmesh status, evmesh heal"
-        )
+        first = " ".join(str(failed[0]).split())
+        raise Failure(f"{len(failed)} of {len(steps)} steps could not be done: {first}", "evmesh status, evmesh heal")
     out.document(
         {
             "steps": [

@@ -352,10 +352,16 @@ def _ensure_runs(run: RunDirectory, node: str) -> None:
             start(run, node)
 
 
+def _end_pause(run: RunDirectory, node: str) -> None:
+    """Unlike ``resume``, this accepts a node that was killed during its pause."""
+    _continue(run, node)
+    forget(run, node, ["pause"])
+
+
 _END: Final[Mapping[str, Hand]] = {
     "crash": lambda run, node, fault: _ensure_runs(run, node),
     "kill-between-effects": lambda run, node, fault: restart(run, node),
-    "pause": lambda run, node, fault: resume(run, node),
+    "pause": lambda run, node, fault: _end_pause(run, node),
     "slow-node": lambda run, node, fault: forget(run, node, [fault.kind]),
     "lost-disk": lambda run, node, fault: _ensure_runs(run, node),
     "torn-log": lambda run, node, fault: _ensure_runs(run, node),

@@ -231,6 +231,18 @@ def test_a_plan_of_faults(cluster, load_on, tmp_path):
     assert (code, "quake" in err) == (2, True)
 
 
+def test_a_plan_ends_a_pause_although_one_of_its_nodes_has_crashed(cluster, tmp_path):
+    plan = tmp_path / "plan.json"
+    faults = [
+        {"at_ms": 0, "kind": "pause", "targets": ["n1", "n2"], "until_ms": 200},
+        {"at_ms": 100, "kind": "crash", "targets": ["n1"], "until_ms": 300},
+    ]
+    plan.write_text(json.dumps({"faults": faults}))
+    code, _, err = cluster.run("inject", str(plan))
+    assert (set(states(cluster).values()), on(cluster), code) == ({"running"}, [], 0), err
+    goes_on(cluster, ("n1", "n2"))
+
+
 def test_a_single_node_can_be_slow_although_it_has_no_links(shell):
     alone = shell.up("--nodes", "1", "--no-page")
     run = RunDirectory(alone.run_dir)

@@ -52,6 +52,14 @@ def test_a_paused_node_can_be_killed_and_a_lie_starts_it(net):
     assert faults_on(net) == ["silent-voter"]
 
 
+def test_a_pause_can_be_ended_after_one_of_its_nodes_was_killed(net):
+    pause = net.fault("pause", 0, 1)
+    net.kill(0)
+    net.end(pause)
+    assert faults_on(net) == ["crash"]
+    assert net[1].block_number() >= 0
+
+
 def test_a_fault_replaces_the_earlier_one_of_its_kind(net):
     net.byz(0, "silent")
     net.byz(0, "wrong-root", share=0.5)
