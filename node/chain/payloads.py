@@ -278,13 +278,13 @@ class Payloads:
             try:
                 return build(candidates, lambda: clock.monotonic_ms() < deadline_ms)
             except InvalidBlock as refusal:
-                # search only as far as the builder came, so that no try takes longer than the first
+                # search only the candidates that the builder has executed: there was no time for the others
                 taken = candidates if self._tried is None else candidates[: candidates.index(self._tried)]
                 culprit = _first_invalid(build, taken)
                 if culprit is None:
                     raise
                 self._leave_out(culprit, "makes its block invalid", why=str(refusal))
-                candidates = [tx for tx in candidates if tx is not culprit]
+                candidates = [tx for tx in candidates if tx is not culprit]  # _left_out can forget it
 
     def _leave_out(self, tx: Transaction, problem: str, **facts: object) -> None:
         self._log.warning(f"a transaction {problem}: no more blocks with it", tx=tx.hash, **facts)
@@ -316,7 +316,7 @@ class Payloads:
 def _first_invalid(
     build: Callable[[Sequence[Transaction]], BuiltBlock], transactions: Sequence[Transaction]
 ) -> Transaction | None:
-    """Of the transactions of an invalid block, the one that makes it invalid. None if an empty block is, too."""
+    """Find the transaction that makes their block invalid. None if the block is also invalid without any."""
 
     def is_invalid(count: int) -> bool:
         try:

@@ -38,7 +38,7 @@ async def test_a_malformed_deposit_is_left_out(position):
     assert [tx for tx in (*others, deposit) if chain.is_left_out(tx)] == [deposit]
 
 
-async def test_more_of_them_than_the_node_remembers(monkeypatch):
+async def test_a_block_is_built_with_more_malformed_deposits_than_the_node_remembers(monkeypatch):
     monkeypatch.setattr(payloads, "LEFT_OUT_MAX", 1)
     chain = chain_with(DEPOSITS, EMITS_EMPTY_DEPOSIT)
     block = await build(chain, chain.head, call(0, DEPOSITS), transfer(1, 0), call(2, DEPOSITS), call(3, DEPOSITS))
