@@ -181,6 +181,10 @@ class Plan:
             dict.fromkeys(name for action in self.actions if action.what.is_byzantine for name in action.targets)
         )
 
+    def twins(self) -> dict[str, None]:
+        """The nodes that run twice."""
+        return dict.fromkeys(name for action in self.actions if action.kind == "twins" for name in action.targets)
+
     def check_names(self, names: Iterable[str]) -> None:
         """Raises BadPlan if the plan names an unknown node."""
         known = dict.fromkeys(names)

@@ -98,9 +98,7 @@ class Scenario:
     @property
     def twins(self) -> dict[str, None]:
         """Nodes that run twice, from start to end."""
-        return dict.fromkeys(
-            name for action in self.faults.actions if action.kind == "twins" for name in action.targets
-        )
+        return self.faults.twins()
 
     @property
     def liars(self) -> dict[int, None]:

@@ -6,12 +6,12 @@ for the list of faults). The steps are repeated until none helps, or the runs al
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from typing import Final
 
 from evmesh.network.failures import Failure
-from evmesh.network.faults.vocabulary import BadPlan, Plan
+from evmesh.network.faults.vocabulary import BadPlan, FaultAction, Plan
 from evmesh.network.simulator.runs import Result, run
 from evmesh.network.simulator.scenario import Scenario
 
@@ -93,7 +93,7 @@ class Shrinker:
             while start < len(self._scenario.faults.actions):
                 actions = self._scenario.faults.actions
                 left = actions[:start] + actions[start + size :]
-                if self._try(replace(self._scenario, faults=Plan(left))):
+                if self._try(_with_faults(self._scenario, left)):
                     removed = True
                 else:
                     start += size
@@ -124,7 +124,14 @@ def _cut(scenario: Scenario, end_ms: int) -> Scenario:
         replace(action, until_ms=end_ms) if action.until_ms is not None and action.until_ms > end_ms else action
         for action in actions
     )
-    return replace(scenario, until_ms=end_ms, faults=Plan(tuple(ended)))
+    return replace(_with_faults(scenario, ended), until_ms=end_ms)
+
+
+def _with_faults(scenario: Scenario, actions: Iterable[FaultAction]) -> Scenario:
+    """The scenario with these faults. If one that made twins is missing, the others no longer name those twins."""
+    plan = Plan(tuple(actions))
+    twins = plan.twins()
+    return replace(scenario, faults=plan.without(f"{name}+" for name in scenario.twins if name not in twins))
 
 
 def _without_last(scenario: Scenario) -> Scenario | None:

@@ -1,0 +1,40 @@
+"""evmesh replay --shrink with users' plans: faults that depend on each other, and a search that ends early."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+from evmesh.network.__main__ import run
+from evmesh.network.simulator.runs import FailureFile
+
+LOST_DISKS = {"at_ms": 2000, "until_ms": 2500, "kind": "lost-disk", "targets": ["n0", "n1"]}
+"""With two nodes, nobody has the chain afterwards, and they finalize a new block 1."""
+
+
+def failure_file(folder: Path, nodes: int, *faults: dict) -> Path:
+    plan = folder / "plan.json"
+    plan.write_text(json.dumps({"faults": faults}))
+    assert run(["simulate", "--plan", str(plan), "--engine", "bft", "--nodes", str(nodes), "--out", str(folder)]) == 3
+    return folder / "evmesh-failure-bft-0.json"
+
+
+def kinds_after_shrinking(path: Path) -> list[str]:
+    assert run(["replay", str(path), "--shrink", "--runs", "20"]) == 3
+    return [action.kind for action in FailureFile.read(path.with_suffix(".small.json")).scenario.faults.actions]
+
+
+def test_twins_that_another_fault_names_stay_if_the_failure_needs_them(tmp_path: Path) -> None:
+    twins = {"at_ms": 0, "kind": "twins", "targets": ["n0", "n1"]}
+    split = {"at_ms": 0, "until_ms": 20_000, "kind": "partition", "targets": ["n0+", "n1+", "n3"]}
+    pause = {"at_ms": 100, "until_ms": 200, "kind": "pause", "targets": ["n3"]}
+    assert kinds_after_shrinking(failure_file(tmp_path, 4, twins, split, pause)) == ["twins", "partition"]
+
+
+@pytest.mark.parametrize("twins_at_ms", [0, 50_000], ids=["before the failure", "after the failure"])
+def test_twins_go_with_their_names_if_the_failure_does_not_need_them(twins_at_ms: int, tmp_path: Path) -> None:
+    twins = {"at_ms": twins_at_ms, "kind": "twins", "targets": ["n0"]}
+    lost = {**LOST_DISKS, "targets": ["n0", "n0+", "n1"]}
+    assert kinds_after_shrinking(failure_file(tmp_path, 2, twins, lost)) == ["lost-disk"]
