@@ -177,7 +177,7 @@ def replay(file: Path, shrink: bool, out: Path | None, runs: int, trace_file: Pa
         state = None if failure.state is None else stack.enter_context(closing(StateReader({}, failure.state)))
         result = run(failure.level, failure.scenario, trace_to, state)
         same = result.trace_hash == failure.trace_hash
-        output.line(f"then: {failure.violation.kind}: {failure.violation.detail}")
+        output.line(f"then: {failure.violation.kind}: {failure.violation.what}")
         output.line(f"now:  {result.sentence()}")
         output.line(
             f"the same run, byte for byte: trace {result.trace_hash}"
@@ -186,17 +186,26 @@ def replay(file: Path, shrink: bool, out: Path | None, runs: int, trace_file: Pa
         )
         document = {**_document(result), "same": same}
         if shrink and result.violation is not None:
-            again = partial(run, state=state)
-            small = Shrinker(result, runs, again, report=lambda line: output.progress("smaller: " + line)).shrink()
             path = out or file.with_suffix(".small.json")
-            FailureFile.of(small, VERSION).write(path)
-            output.line(f"{_size(result)} -> {_size(small)}")
-            for action in small.scenario.faults.actions:
-                output.line(f"  {action}")
-            output.line(f"written to {path}; {small.sentence()}")
-            document["small"] = {**_document(small), "file": str(path)}
+            document["small"] = {**_document(_shrink(result, runs, state, path, output)), "file": str(path)}
         output.document(document)
         return result.exit_code
+
+
+def _shrink(failing: Result, runs: int, state: StateReader | None, path: Path, output: Output) -> Result:
+    """Search for a smaller failing run, and write the smallest one to the file, also after Ctrl-C."""
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.open("a").close()  # report a wrong path before the search, which can take minutes
+    shrinker = Shrinker(failing, runs, partial(run, state=state), lambda line: output.progress("smaller: " + line))
+    try:
+        return shrinker.shrink()
+    finally:
+        small = shrinker.result
+        FailureFile.of(small, VERSION).write(path)
+        output.line(f"{_size(failing)} -> {_size(small)}")
+        for action in small.scenario.faults.actions:
+            output.line(f"  {action}")
+        output.line(f"written to {path}; {small.sentence()}")
 
 
 @contextmanager

@@ -42,6 +42,11 @@ class Violation:
     kind: str
     detail: str
 
+    @property
+    def what(self) -> str:
+        """The detail without the rule's name, with which it can begin."""
+        return self.detail.removeprefix(f"{self.kind}: ")
+
 
 @frozen
 class Result:
@@ -75,7 +80,7 @@ class Result:
         when = f"after {self.ended_ms / 1000:.1f} s"
         if self.violation.kind == EXCEPTION:
             return f"{when} the code failed: {self.violation.detail}"
-        return f"{when} a rule was broken ({self.violation.kind}): {self.violation.detail}"
+        return f"{when} a rule was broken ({self.violation.kind}): {self.violation.what}"
 
 
 def run(level: int, scenario: Scenario, trace_to: Sink | None = None, state: StateReader | None = None) -> Result:

@@ -9,6 +9,7 @@ import pytest
 
 from evmesh.network.__main__ import run
 from evmesh.network.simulator.runs import FailureFile
+from evmesh.network.simulator.shrinking import Shrinker
 
 LOST_DISKS = {"at_ms": 2000, "until_ms": 2500, "kind": "lost-disk", "targets": ["n0", "n1"]}
 """With two nodes, nobody has the chain afterwards, and they finalize a new block 1."""
@@ -38,3 +39,28 @@ def test_twins_go_with_their_names_if_the_failure_does_not_need_them(twins_at_ms
     twins = {"at_ms": twins_at_ms, "kind": "twins", "targets": ["n0"]}
     lost = {**LOST_DISKS, "targets": ["n0", "n0+", "n1"]}
     assert kinds_after_shrinking(failure_file(tmp_path, 2, twins, lost)) == ["lost-disk"]
+
+
+def test_ctrl_c_keeps_the_smallest_run_so_far(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def press_ctrl_c(self: Shrinker) -> bool:
+        raise KeyboardInterrupt
+
+    path = failure_file(tmp_path, 2, LOST_DISKS)
+    monkeypatch.setattr(Shrinker, "_faults", press_ctrl_c)
+    assert run(["replay", str(path), "--shrink"]) == 130
+    assert FailureFile.read(path.with_suffix(".small.json")).scenario.nodes == 1
+
+
+def test_a_wrong_path_is_reported_before_the_search(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    path = failure_file(tmp_path, 2, LOST_DISKS)
+    assert run(["replay", str(path), "--shrink", "--out", str(tmp_path)]) == 2
+    told = capsys.readouterr().err
+    assert "directory" in told
+    assert "smaller" not in told
+
+
+def test_the_broken_rule_is_named_once(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    assert run(["replay", str(failure_file(tmp_path, 2, LOST_DISKS))]) == 3
+    told = capsys.readouterr().out
+    assert "then: agreement: at height 1" in told
+    assert "(agreement): at height 1" in told
