@@ -121,7 +121,7 @@ class WiredSimulation(Simulation):
         self.wire = Wire(self.world, self._on_sent)
         self.genesis_set = genesis_validators(blueprint.genesis)
         self.transcript = TRANSCRIPTS[scenario.engine](self.set_at)
-        self.honest = [name for name in self.names if int(name.removesuffix("+")[1:]) not in scenario.liars]
+        self.honest = [name for name in self.names if scenario.is_honest(name)]
         self.keys = {
             plan.name: [address_of_private_key(key) for key in (plan.validator_key, *plan.more_keys) if key is not None]
             for plan in blueprint.nodes

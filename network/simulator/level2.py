@@ -75,7 +75,7 @@ class FaultDriver:
             domain = ChainDomain(genesis.chain_id, genesis.block().hash)
             keys = [Secp256k1Key(key) for key in (plan.validator_key, *plan.more_keys)]
             for number, action in enumerate(self.scenario.faults.actions):
-                if action.kind in LIES and name.removesuffix("+") in action.targets:
+                if action.kind in LIES and name in self._targets(action):
                     chance = seeded_random(self.scenario.seed, "lies", name, str(number))
                     engine = Liar(engine, keys, domain, action.kind, 0.0, chance)
                     liars.append((action, engine))
@@ -130,9 +130,11 @@ class FaultDriver:
             self._befall(name, action)
 
     def _targets(self, action: FaultAction) -> list[str]:
+        """A Byzantine fault of n2 also affects its twin n2+. All other faults affect only the nodes that they name."""
         if not action.what.is_byzantine:
             return list(action.targets)
-        return [name for name in self.simulation.names if name.removesuffix("+") in action.targets]
+        names = self.simulation.names
+        return [name for name in names if name in action.targets or name.removesuffix("+") in action.targets]
 
     def _befall(self, name: str, action: FaultAction) -> None:
         world, machine = self.world, self.world.machines[name]
@@ -336,7 +338,7 @@ class Level2Run:
         self.simulation = self.make(scenario, trace_to)
         self.judged = False
         self._users: Traffic | None = None
-        self.honest = [name for name in self.simulation.names if int(name.removesuffix("+")[1:]) not in scenario.liars]
+        self.honest = [name for name in self.simulation.names if scenario.is_honest(name)]
 
     def make(self, scenario: Scenario, trace_to: Callable[[str], object] | None) -> Simulation:
         """The cluster, not yet started."""

@@ -88,6 +88,9 @@ class Scenario:
             if name not in REDUNDANCY[self.engine]:
                 raise BadPlan(f"without: {name!r} is none of {', '.join(REDUNDANCY[self.engine])}")
         self.faults.check_names(self.names)
+        for name in self.twins:
+            if name.endswith("+"):
+                raise BadPlan(f"twins: {name} is a twin itself; a node can run at most twice")
 
     @property
     def names(self) -> list[str]:
@@ -112,6 +115,10 @@ class Scenario:
             return self.liars
         lost = (name for action in self.faults.actions if action.kind == "lost-disk" for name in action.targets)
         return self.liars | dict.fromkeys(_number(name) for name in lost)
+
+    def is_honest(self, name: str) -> bool:
+        """Whether no Byzantine fault affects this node or its twin."""
+        return _number(name) not in self.liars
 
     def weight(self, index: int) -> int:
         """A node's voting weight."""

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from evmesh.network.faults.kinds import KINDS
-from evmesh.network.faults.vocabulary import FaultAction, Plan
+from evmesh.network.faults.vocabulary import BadPlan, FaultAction, Plan
 from evmesh.network.invariants import Invariant, InvariantViolated
 from evmesh.network.simulator.choosing import chosen_scenario
 from evmesh.network.simulator.level2 import FaultDriver, Level2Run
@@ -200,3 +200,16 @@ def test_a_pool_that_loses_transactions_is_found(monkeypatch: pytest.MonkeyPatch
     result = run(2, scenario("bft", crash, calm_ms=8_000, until_ms=40_000, rate=20))
     assert result.violation is not None
     assert "transactions are in no chain" in result.violation.detail
+
+
+@pytest.mark.parametrize(("target", "reached"), [("n2", {"n2", "n2+"}), ("n2+", {"n2+"})])
+def test_a_lie_is_told_by_both_twins_or_only_by_the_second(target: str, reached: set[str], begun: Any) -> None:
+    simulation, driver = begun(scenario("bft", fault("twins", 0, None), fault("silent-voter", target=target)))
+    simulation.run_for(4000)
+    lying = {name for name, steered in driver._steered.items() if any(liar.share for _, liar in steered.liars)}
+    assert lying == reached
+
+
+def test_a_twin_cannot_have_a_twin() -> None:
+    with pytest.raises(BadPlan, match=r"twins: n2\+ is a twin itself"):
+        scenario("bft", fault("twins"), fault("twins", target="n2+"))
