@@ -44,7 +44,7 @@ class Violation:
 
     @property
     def what(self) -> str:
-        """The detail without the rule's name, with which it can begin."""
+        """The detail without the rule's name at its start."""
         return self.detail.removeprefix(f"{self.kind}: ")
 
 

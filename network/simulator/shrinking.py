@@ -128,7 +128,7 @@ def _cut(scenario: Scenario, end_ms: int) -> Scenario:
 
 
 def _with_faults(scenario: Scenario, actions: Iterable[FaultAction]) -> Scenario:
-    """The scenario with these faults. If one that made twins is missing, the others no longer name those twins."""
+    """The scenario with these faults. A twin that no longer exists is removed from their targets and parameters."""
     plan = Plan(tuple(actions))
     twins = plan.twins()
     return replace(scenario, faults=plan.without(f"{name}+" for name in scenario.twins if name not in twins))
