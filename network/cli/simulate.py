@@ -177,7 +177,7 @@ def replay(file: Path, shrink: bool, out: Path | None, runs: int, trace_file: Pa
         state = None if failure.state is None else stack.enter_context(closing(StateReader({}, failure.state)))
         result = run(failure.level, failure.scenario, trace_to, state)
         same = result.trace_hash == failure.trace_hash
-        output.line(f"then: {failure.violation.kind}: {failure.violation.what}")
+        output.line(f"then: {failure.violation.kind}: {failure.violation.detail_without_kind}")
         output.line(f"now:  {result.sentence()}")
         output.line(
             f"the same run, byte for byte: trace {result.trace_hash}"

@@ -43,8 +43,8 @@ class Violation:
     detail: str
 
     @property
-    def what(self) -> str:
-        """The detail without the rule's name at its start."""
+    def detail_without_kind(self) -> str:
+        """For sentences that name the rule themselves."""
         return self.detail.removeprefix(f"{self.kind}: ")
 
 
@@ -80,7 +80,7 @@ class Result:
         when = f"after {self.ended_ms / 1000:.1f} s"
         if self.violation.kind == EXCEPTION:
             return f"{when} the code failed: {self.violation.detail}"
-        return f"{when} a rule was broken ({self.violation.kind}): {self.violation.what}"
+        return f"{when} a rule was broken ({self.violation.kind}): {self.violation.detail_without_kind}"
 
 
 def run(level: int, scenario: Scenario, trace_to: Sink | None = None, state: StateReader | None = None) -> Result:

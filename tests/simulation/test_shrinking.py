@@ -27,7 +27,7 @@ def kinds_after_shrinking(path: Path) -> list[str]:
     return [action.kind for action in FailureFile.read(path.with_suffix(".small.json")).scenario.faults.actions]
 
 
-def test_twins_that_another_fault_names_stay_if_the_failure_needs_them(tmp_path: Path) -> None:
+def test_shrinking_keeps_twins_that_the_failure_needs(tmp_path: Path) -> None:
     twins = {"at_ms": 0, "kind": "twins", "targets": ["n0", "n1"]}
     split = {"at_ms": 0, "until_ms": 20_000, "kind": "partition", "targets": ["n0+", "n1+", "n3"]}
     pause = {"at_ms": 100, "until_ms": 200, "kind": "pause", "targets": ["n3"]}
@@ -35,7 +35,7 @@ def test_twins_that_another_fault_names_stay_if_the_failure_needs_them(tmp_path:
 
 
 @pytest.mark.parametrize("twins_at_ms", [0, 50_000], ids=["before the failure", "after the failure"])
-def test_twins_go_with_their_names_if_the_failure_does_not_need_them(twins_at_ms: int, tmp_path: Path) -> None:
+def test_shrinking_removes_needless_twins_from_other_faults_too(twins_at_ms: int, tmp_path: Path) -> None:
     twins = {"at_ms": twins_at_ms, "kind": "twins", "targets": ["n0"]}
     lost = {**LOST_DISKS, "targets": ["n0", "n0+", "n1"]}
     assert kinds_after_shrinking(failure_file(tmp_path, 2, twins, lost)) == ["lost-disk"]
