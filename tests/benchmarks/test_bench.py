@@ -66,6 +66,14 @@ def test_a_comparison_stops_if_a_load_has_failed(monkeypatch: pytest.MonkeyPatch
         bench(Path(), "load", options)
 
 
+def test_a_comparison_reads_the_time_of_an_import_on_both_machines(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.syspath_prepend(SCRIPTS)
+    own_benchmark = runpy.run_path(str(SCRIPTS / "bench_compare"))["own_benchmark"]
+    found = own_benchmark(Path(sys.prefix), SCRIPTS.parent, "import", blocks=2)
+    assert list(found) == ["import, native EVM", "import, plain EVM"]
+    assert min(found.values()) > 0
+
+
 def test_a_terminated_run_leaves_no_process() -> None:
     """Its networks are detached, so they would go on, and disturb later measurements."""
     # as scripts/bench_compare runs scripts/bench
