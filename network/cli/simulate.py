@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from itertools import islice
@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any, Final
 
 import click
+from click.core import ParameterSource
 
 from evmesh.network.amounts import parse_seconds
 from evmesh.network.cli.group import json_option
@@ -17,6 +18,7 @@ from evmesh.network.cli.output import Output
 from evmesh.network.cli.progress import progress
 from evmesh.network.cli.setting_options import setting_options
 from evmesh.network.failures import EXIT_DISAGREEMENT, EXIT_FAILURE, BadInput, system_error_in_words
+from evmesh.network.faults.kinds import warn_of_lies_without_effect
 from evmesh.network.faults.vocabulary import Plan, read_plan
 from evmesh.network.remote.reader import StateReader
 from evmesh.network.simulator.choosing import chosen_scenario
@@ -132,6 +134,8 @@ def simulate(
         if seeds is not None and trace_file is not None:
             raise BadInput("--trace takes one run", "use --seed instead of --seeds")
         choice.scenario(chosen[0])  # report invalid options before the first run
+        if plan is not None:
+            warn_of_lies_without_effect((action.kind for action in plan.actions), engine)
         with _sink(trace_file) as trace_to:
             results = [choice.run(seed, trace_to)] if seeds is None else _run_all(choice, chosen, jobs)
             return _report(results, output, out, None if seeds is None else len(chosen))
@@ -152,7 +156,9 @@ Examples:
 @click.argument("file", type=click.Path(path_type=Path))
 @click.option("--shrink", is_flag=True, help="Search for a smaller run that breaks the same rule.")
 @click.option(
-    "--out", type=click.Path(path_type=Path), help="The file for it (default: FILE with .small before .json)."
+    "--out",
+    type=click.Path(path_type=Path),
+    help="The file for the smaller run (default: FILE with .small before .json).",
 )
 @click.option(
     "--runs", type=click.IntRange(1), default=400, show_default=True, help="The maximum number of runs for the search."
@@ -169,7 +175,10 @@ def replay(file: Path, shrink: bool, out: Path | None, runs: int, trace_file: Pa
     from evmesh.network.repro import is_repro  # the same
 
     if is_repro(file):
+        _warn_if_given(("--shrink", "--out", "--runs", "--trace"), "on a file of evmesh bisect", output)
         return show_again(file, output)
+    if not shrink:
+        _warn_if_given(("--out", "--runs"), "without --shrink", output)
     with _file_errors(), _sink(trace_file) as trace_to, ExitStack() as stack:
         failure = FailureFile.read(file)
         if failure.version != VERSION:
@@ -190,6 +199,14 @@ def replay(file: Path, shrink: bool, out: Path | None, runs: int, trace_file: Pa
             document["small"] = {**_document(_shrink(result, runs, state, path, output)), "file": str(path)}
         output.document(document)
         return result.exit_code
+
+
+def _warn_if_given(options: Container[str], when: str, output: Output) -> None:
+    context = click.get_current_context()
+    for parameter in context.command.params:
+        option = parameter.opts[0]
+        if option in options and context.get_parameter_source(str(parameter.name)) is ParameterSource.COMMANDLINE:
+            output.progress(f"warning: {option} has no effect {when}")
 
 
 def _shrink(failing: Result, runs: int, state: StateReader | None, path: Path, output: Output) -> Result:

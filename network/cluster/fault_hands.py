@@ -21,7 +21,14 @@ from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.cluster.supervisor import restart_node
 from evmesh.network.cluster.turns import changing_node
 from evmesh.network.failures import Failure
-from evmesh.network.faults.kinds import BYZANTINE, CUTS, GONE_WITH_THE_PROCESS, KINDS, Group
+from evmesh.network.faults.kinds import (
+    BYZANTINE,
+    CUTS,
+    GONE_WITH_THE_PROCESS,
+    KINDS,
+    Group,
+    warn_of_lies_without_effect,
+)
 from evmesh.network.faults.link_faults import Link, spoiled_links
 from evmesh.network.faults.steered_clock import CLOCK_FILE, Steering, read_steering, steer
 from evmesh.network.faults.vocabulary import FaultAction
@@ -300,6 +307,7 @@ def begin_lie(run: RunDirectory, fault: FaultAction, twin_peers: Iterable[str] =
     Raises Failure.
     """
     node = fault.targets[0]
+    warn_of_lies_without_effect([fault.kind], run.network().engine)
     with changing_node(run, node):
         if fault.kind == "twins":
             end_lies(run, node)  # the node's process stays, so it would go on with an earlier lie

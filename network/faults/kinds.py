@@ -6,14 +6,16 @@ The simulator and real networks use the same table. It does not say how to cause
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import sys
+from collections.abc import Iterable, Mapping
 from enum import Enum
 from pathlib import Path
 from typing import Final, TypeAlias
 
 from evmesh.network.failures import BadInput, nearest
+from evmesh.network.say import say
 from evmesh.node.primitives.frozen import frozen
-from evmesh.node.types.engines import EngineFacts
+from evmesh.node.types.engines import ENGINES, EngineFacts
 
 Value: TypeAlias = int | float | bool | tuple[str, ...]
 """The value of a parameter. A tuple of strings has the names of nodes."""
@@ -238,6 +240,13 @@ BYZANTINE: Final = tuple(kind.name for kind in _ALL if kind.is_byzantine)
 def lies_under(engine: EngineFacts) -> tuple[str, ...]:
     """The false behaviour that validators of an engine can have."""
     return tuple(name for name in BYZANTINE if name != "surround-vote" or engine.votes_span_epochs)
+
+
+def warn_of_lies_without_effect(kinds: Iterable[str], engine: str) -> None:
+    """Warn if the engine lacks one of these faults. It is no error, so that one plan can run under all engines."""
+    for kind in dict.fromkeys(kinds):
+        if kind in BYZANTINE and kind not in lies_under(ENGINES[engine]):
+            say(f"warning: {kind} has no effect under {engine}", sys.stderr)
 
 
 def lie_named(text: str, *others: str) -> str:

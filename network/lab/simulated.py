@@ -15,7 +15,7 @@ from evmesh.network.client import Ask, NodeClient, NodeUnreachable, ask_in_turn
 from evmesh.network.cluster.fault_board import ActiveFault, Board
 from evmesh.network.cluster.reports import Reports, heard
 from evmesh.network.failures import BadInput, Disagreement, Failure, TimedOut
-from evmesh.network.faults.kinds import BYZANTINE, CUTS, GONE_WITH_THE_PROCESS, Group
+from evmesh.network.faults.kinds import BYZANTINE, CUTS, GONE_WITH_THE_PROCESS, Group, warn_of_lies_without_effect
 from evmesh.network.faults.liar import LIES
 from evmesh.network.faults.vocabulary import FaultAction, Plan
 from evmesh.network.invariants import InvariantViolated
@@ -151,6 +151,7 @@ class SimulatedNet(Net):
         if fault.what.group is Group.LINK:
             self._driver.begin(fault)
             return
+        warn_of_lies_without_effect([fault.kind], self._driver.scenario.engine)
         for name in fault.targets:
             self._begin_on(name, dataclasses.replace(fault, targets=(name,)))
 

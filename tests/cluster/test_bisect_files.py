@@ -26,8 +26,9 @@ def test_a_repro_file_shows_the_same_and_stopped_nodes_can_be_compared(shell):
     assert step in again
     assert "the same difference as before" in again
     assert "n3 has the seeded bug sstore-gas-off-by-one" in again
-    told = shell.run("replay", str(file), "--json")
+    told = shell.run("replay", str(file), "--json", "--shrink")
     assert told[0] == 3
+    assert "warning: --shrink has no effect on a file of evmesh bisect" in told[2]
     assert json.loads(told[1])["same"] is True
     # without the mistake there is no difference
     document = json.loads(file.read_text())

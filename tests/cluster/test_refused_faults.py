@@ -69,3 +69,11 @@ def test_a_follower_that_a_plan_has_left_lying_can_be_made_honest(development, t
     plan.write_text('[[faults]]\nat_ms = 0\nkind = "stale-replay"\ntargets = ["n1"]\n')
     development.json("inject", str(plan), "--leave")
     assert development.json("byz", "n1", "honest")["lying"] == []
+
+
+def test_a_plan_with_a_lie_that_the_engine_lacks_gives_a_warning(development, tmp_path):
+    plan = tmp_path / "plan.toml"
+    plan.write_text('[[faults]]\nat_ms = 0\nkind = "surround-vote"\ntargets = ["n1"]\n')
+    code, _, err = development.run("inject", str(plan))
+    assert code == 0
+    assert "warning: surround-vote has no effect under bft" in err

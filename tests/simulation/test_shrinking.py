@@ -64,3 +64,14 @@ def test_the_broken_rule_is_named_once(tmp_path: Path, capsys: pytest.CaptureFix
     told = capsys.readouterr().out
     assert "then: agreement: at height 1" in told
     assert "(agreement): at height 1" in told
+
+
+def test_options_of_the_search_give_a_warning_without_it(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    path = str(failure_file(tmp_path, 2, LOST_DISKS))
+    assert run(["replay", path, "--out", str(tmp_path / "small.json"), "--runs", "5"]) == 3
+    assert capsys.readouterr().err.splitlines()[-2:] == [
+        "warning: --out has no effect without --shrink",
+        "warning: --runs has no effect without --shrink",
+    ]
+    assert run(["replay", path, "--shrink", "--runs", "1"]) == 3
+    assert "warning" not in capsys.readouterr().err

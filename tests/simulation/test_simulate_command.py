@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from evmesh import Network
 from evmesh.network.__main__ import run
 from evmesh.network.faults.vocabulary import BadPlan
 from evmesh.network.simulator.choosing import chosen_scenario
@@ -237,3 +238,14 @@ def test_an_unknown_evm_is_bad_input_and_no_failure_of_the_code(capsys, monkeypa
     assert code == 2
     assert "EVMESH_EVM: 'fast' is not one of" in err
     assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.parametrize(("engine", "warnings"), [("bft", 1), ("pos", 0)])
+def test_a_lie_that_the_engine_lacks_gives_one_warning(engine, warnings, capsys, tmp_path):
+    plan = tmp_path / "plan.json"
+    plan.write_text(json.dumps({"faults": [{"at_ms": 0, "kind": "surround-vote", "targets": ["n1"]}] * 2}))
+    code, _, err = simulate(capsys, "--plan", str(plan), "--engine", engine, "--until", "2s", "--seeds", "0..1")
+    assert (code, err.count("warning: surround-vote has no effect")) == (0, warnings)
+    with Network(on="simulator", consensus=engine, seed=1) as net:
+        net.byz(1, "surround-vote")
+    assert capsys.readouterr().err.count("warning: surround-vote has no effect") == warnings
