@@ -60,5 +60,5 @@ def load(file: Path, name: str | None, port: int | None, p2p_port: int | None, a
     run_directory.mark_latest(run)
     saved = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(about["saved_ms"] / 1000))
     out.line(f"{run.name}: {len(run.node_names())} nodes as of {saved}, in {with_tilde(run.path)}")
-    out.line(f"start it with: evmesh up --resume --name {run.name}")
+    out.line(f"start it with: evmesh up --resume --name {run.name}" + (" --fork-url URL" if run.is_forked else ""))
     out.document({"name": run.name, "run_dir": str(run.path), "saved_ms": about["saved_ms"], "heads": about["heads"]})

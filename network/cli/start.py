@@ -228,6 +228,11 @@ def _resume(given: dict[str, Any], clean: bool, out: Output) -> RunDirectory:
     _require_own_ports(network, links.Wiring.read(run.path))
     if remote:
         _change_remote(run, remote)
+    if run.is_forked and not Source.read(run.path / run_directory.REMOTE_FOLDER).urls:
+        out.progress(
+            f"warning: {run.name} has no URL of the other chain, because snapshots leave it out. "
+            "Without --fork-url it can only use state that it has read before"
+        )
     if page or network.page_port is not None:
         _place_page(run, network, page, out)
     return run

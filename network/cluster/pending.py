@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from evmesh.network.client import Ask, NodeClient, ask_all
-from evmesh.network.cluster.causes import Cause
+from evmesh.network.cluster.causes import Cause, why_missing
 from evmesh.network.cluster.diagnosis import Answer, why_not_final, why_stalled
 from evmesh.network.cluster.observer import clients_of
 from evmesh.network.cluster.reports import Reports, listed, take_reports
@@ -74,7 +74,7 @@ def _why_in_pool(
     where = f"{listed(knowing)} {'have' if len(knowing) > 1 else 'has'} it in the pool"
     block = _next_block(client)
     left_out = transaction["hash"] not in block["transactions"]
-    if left_out and (reason := _reason_of_sender(client, transaction, block)):
+    if left_out and (reason := _reason_of_sender(reports, client, transaction, block)):
         return Answer(False, f"{where}. {reason}")
     stalled = why_stalled(reports)
     if stalled.has_stopped:
@@ -103,7 +103,7 @@ def _next_block(client: NodeClient) -> Json:
         return client.block("latest")
 
 
-def _reason_of_sender(client: NodeClient, transaction: Json, block: Json) -> str | None:
+def _reason_of_sender(reports: Reports, client: NodeClient, transaction: Json, block: Json) -> str | None:
     """A reason in the transaction or in an earlier one of its sender, or None. ``block``: the pending block."""
     sender, nonce = bytes.fromhex(transaction["from"][2:]), _number(transaction, "nonce")
     if (missing := client.nonce(sender, "pending")) < nonce:
@@ -111,10 +111,14 @@ def _reason_of_sender(client: NodeClient, transaction: Json, block: Json) -> str
     taken, balance = set(block["transactions"]), client.balance(sender)
     executable = client.call("txpool_contentFrom", transaction["from"])["pending"].values()
     waiting = {_number(one, "nonce"): one for one in executable if one["hash"] not in taken}
+
+    def reason_of(one: Json) -> str | None:
+        return _unfit(client, one, block, balance) or _lacks_state(reports, one)
+
     for earlier_nonce, earlier in sorted(waiting.items()):
-        if earlier_nonce < nonce and (reason := _unfit(client, earlier, block, balance)):
+        if earlier_nonce < nonce and (reason := reason_of(earlier)):
             return f"It waits for {earlier['hash']}, which has its sender's nonce {earlier_nonce}. That one {reason}"
-    reason = _unfit(client, transaction, block, balance)
+    reason = reason_of(transaction)
     return reason and f"It {reason}"
 
 
@@ -135,6 +139,13 @@ def _unfit(client: NodeClient, transaction: Json, block: Json, balance: int) -> 
     if balance < cost:
         return f"may cost {cost} wei, and its sender has {balance}."
     return None
+
+
+def _lacks_state(reports: Reports, transaction: Json) -> str | None:
+    """As ``_unfit``, for a transaction that waits for another chain's state."""
+    everything = (entry for report in reports.answering for entry in report.status.get("missingState", ()))
+    entries = [entry for entry in everything if entry["transaction"] == transaction["hash"]]
+    return f"waits for the other chain: {why_missing(entries)}." if entries else None
 
 
 def _number(members: Json, key: str) -> int:

@@ -18,7 +18,7 @@ from evmesh.node.chain.candidates import Candidate, Candidates
 from evmesh.node.chain.feed import Executed
 from evmesh.node.chain.ground import preimages
 from evmesh.node.chain.pinned_facts import CannotFetch, PinnedFacts
-from evmesh.node.chain.reading_ahead import FETCH_PAUSE_SECONDS, REHEARSAL_GAS, ReadingAhead
+from evmesh.node.chain.reading_ahead import REHEARSAL_GAS, ReadingAhead
 from evmesh.node.chain.rules import ChainRules
 from evmesh.node.chain.store import ChainStore
 from evmesh.node.chain.views import Views
@@ -122,13 +122,8 @@ class Payloads:
                 await self._fetch(missing)
 
     async def _fetch(self, missing: NotHere) -> None:
-        assert self._pinned is not None, "only its state raises NotHere"
-        while True:
-            try:
-                return await self._pinned.fetch(missing)
-            except CannotFetch as problem:
-                self._log.warning("a block waits for state of the pinned block", why=str(problem))
-                await asyncio.sleep(FETCH_PAUSE_SECONDS)
+        assert self.ahead is not None, "only a pinned block's state raises NotHere"
+        await self.ahead.fetch_for_block(missing)
 
     def _rehearse(self, transactions: Sequence[Transaction]) -> dict[Hash32, NotHere]:
         parent = self.head_of_chain()

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter, deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -72,9 +72,18 @@ class ReadingAhead:
         self._failed: dict[Hash32, tuple[_Job, NotHere]] = {}
         """The jobs whose fetch has failed, by their held transaction; the oldest failure first."""
         self._has_failed = Wakeup()
+        self._lacking: dict[Hash32, str] = {}
+        """The transactions that lack a fact, each with the reason why its last fetch failed; empty if none has."""
+        self._blocks_lacking: dict[NotHere, str] = {}
+        """The same for blocks, by the fact."""
 
     def __contains__(self, transaction_hash: bytes) -> bool:
         return transaction_hash in self._held
+
+    def waiting(self) -> Iterator[tuple[Hash32 | None, str]]:
+        """What waits for a fetch: a transaction, or None for a block. With the reason why its last fetch failed."""
+        yield from ((None, problem) for problem in self._blocks_lacking.values())
+        yield from self._lacking.items()
 
     def start(self, scope: TaskScope) -> None:
         """Rehearse and fetch in tasks of ``scope`` from now on."""
@@ -117,6 +126,20 @@ class ReadingAhead:
                 while missing := await self._runtime.workers.run(self._rehearse, transactions):
                     await self._pinned.fetch(NotHere.together(list(missing.values())))
 
+    async def fetch_for_block(self, missing: NotHere) -> None:
+        """Fetch a fact without which a block cannot be executed, for as long as it takes."""
+        self._blocks_lacking[missing] = ""
+        try:
+            while True:
+                try:
+                    return await self._pinned.fetch(missing)
+                except CannotFetch as problem:
+                    self._log.warning("a block waits for state of the pinned block", why=str(problem))
+                    self._blocks_lacking[missing] = str(problem)
+                    await asyncio.sleep(FETCH_PAUSE_SECONDS)
+        finally:
+            del self._blocks_lacking[missing]
+
     def _add(self, job: _Job) -> None:
         self._jobs.append(job)
         self._work.ring()
@@ -135,6 +158,7 @@ class ReadingAhead:
             jobs = self._next_jobs()
             missing = await self._runtime.workers.run(self._rehearse, [tx for job in jobs for tx in job.transactions])
             for job in jobs:
+                self._lacking.pop(job.held, None)
                 lacking = [tx.hash for tx in job.transactions if tx.hash in missing]
                 if lacking and job.fetches < ROUNDS_MAX:
                     together = NotHere.together([missing[tx_hash] for tx_hash in lacking])
@@ -157,6 +181,7 @@ class ReadingAhead:
         if self._scope is None or self._scope.closing:
             return False
         self._held[job.held] += 1
+        self._lacking.setdefault(job.held, "")
         self._scope.spawn(self._fetch(job, missing), "fetch ahead")
         return True
 
@@ -167,7 +192,7 @@ class ReadingAhead:
         except CannotFetch as problem:
             self._log.warning("a transaction waits for state of the pinned block", tx=job.held, why=str(problem))
             self._release(job)  # so that the next block tries again, and nobody waits for this attempt
-            self._failed[job.held] = job, missing
+            self._failed[job.held], self._lacking[job.held] = (job, missing), str(problem)
             self._has_failed.ring()
         else:
             self._add(job)
@@ -181,11 +206,12 @@ class ReadingAhead:
             for held in list(self._failed):
                 job, missing = self._failed.pop(held)
                 if not self.is_wanted(held):
+                    self._lacking.pop(held, None)
                     continue
                 try:
                     await self._pinned.fetch(missing)
-                except CannotFetch:
-                    self._failed[held] = job, missing
+                except CannotFetch as problem:
+                    self._failed[held], self._lacking[held] = (job, missing), str(problem)
                     break
                 self._held[held] += 1
                 self._add(job)

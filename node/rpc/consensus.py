@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import islice
 from typing import Any, Final
 
 from evmesh.node.chain.chain import Chain
@@ -24,6 +25,7 @@ from evmesh.node.types.blocks import Header
 STATE_ROOTS_MAX: Final = 1_024
 BLOCKS_MAX: Final = 1_024
 LINKS_CHECKED: Final = 64
+MISSING_STATE_MAX: Final = 256
 
 
 def plain(value: Any) -> Any:
@@ -63,6 +65,9 @@ def status(api: Api, tree: bool = True) -> Json:
     decision, whether work is ``waiting``, and how ``mining`` is set: demand, interval or off; ``role`` is validator,
     follower, archive, or joining during fast sync; ``health`` is "ok" or describes the problem.
 
+    ``missingState`` is there while something waits for another chain's state: at most 256 of {transaction, problem}.
+    ``transaction`` is null for a block; ``problem`` says why the last request failed, and is empty if none has.
+
     With ``tree`` false, ``consensus`` lacks the unfinalized blocks. Use that to poll, because their number has no limit
     while finality stalls.
     """
@@ -81,6 +86,7 @@ def status(api: Api, tree: bool = True) -> Json:
         "role": facts.pop("role", None) or ("validator" if facts.get("validator") else "follower"),
         **_marks(chain),
         **_decided(api),
+        **_missing_state(chain),
         "evm": choice.kind_of(backend.vm),
         "peers": [_peer(peer) for peer in backend.peers()],
         "consensus": plain(facts),
@@ -89,6 +95,12 @@ def status(api: Api, tree: bool = True) -> Json:
         "health": backend.health() or "ok",
         "uptimeMs": backend.runtime.clock.monotonic_ms() - api.started_ms,
     }
+
+
+def _missing_state(chain: Chain) -> Json:
+    waiting = () if chain.ahead is None else islice(chain.ahead.waiting(), MISSING_STATE_MAX)
+    entries = [{"transaction": plain(transaction), "problem": problem} for transaction, problem in waiting]
+    return {"missingState": entries} if entries else {}
 
 
 def _decided(api: Api) -> Json:

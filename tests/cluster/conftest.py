@@ -47,6 +47,7 @@ CAMPAIGNS = (
     "test_pos_faults.py",
     "test_told.py",
     "test_validators.py",
+    "test_waiting_for_state.py",
 )
 """Faults of every kind on real processes, a browser on them: minutes, most of them waiting."""
 

@@ -149,6 +149,21 @@ async def test_what_cannot_be_had_keeps_one_transaction_only(vm):
         assert (await build(chain, chain.head, call, plain)).transactions == (call, plain)
 
 
+async def test_a_voter_reports_that_a_block_waits_until_it_has_the_facts(vm, monkeypatch):
+    monkeypatch.setattr("evmesh.node.chain.reading_ahead.FETCH_PAUSE_SECONDS", 0)
+    proposer, remote = chain_on(Remote(), vm), Remote()
+    block = await build(proposer, proposer.head, transfer(1, 0))
+    remote.away = True
+    voter = chain_on(remote, vm)
+    verdict = asyncio.create_task(voter.new_payload(block))
+    for _ in range(100):
+        await asyncio.sleep(0)
+    assert list(voter.ahead.waiting()) == [(None, "http://remote: eth_getProof: HTTP 503")]
+    remote.away = False
+    assert (await verdict).valid
+    assert list(voter.ahead.waiting()) == []
+
+
 async def test_transactions_that_depend_on_each_other_are_ready_for_the_second_block(vm):
     remote = Remote()
     chain = chain_on(remote, vm)

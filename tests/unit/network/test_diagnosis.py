@@ -217,6 +217,18 @@ def test_what_no_answer_shows(flaws, fault, why):
     assert why in answer.causes[0].why
 
 
+def test_a_block_that_waits_for_another_chain_is_named_with_and_without_other_faults():
+    nodes = [bft_node(name, 9, 20_000) for name in NAMES]
+    for node in nodes[:2]:
+        node.status["missingState"] = [{"transaction": None, "problem": "HTTP 503"}]
+    nodes[2].status["missingState"] = [{"transaction": "0x01", "problem": "HTTP 503"}]
+    cause = "Cause: n0 and n1: waiting for the other chain: HTTP 503"
+    assert why(reports(nodes)).lines() == ["No blocks come, because state of the other chain is missing.", cause]
+    with_fault = why(reports(nodes, on("partition", "n0", "n1"))).lines()
+    assert "lacks votes" in with_fault[0]
+    assert cause in with_fault
+
+
 def test_nobody_answers():
     answer = why_not_final(reports([NodeReport(name, "stopped") for name in NAMES]))
     assert answer.headline == "No node answers."
