@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Any, Final
+from typing import Final
 
 from evmesh.network.cluster.fault_board import ActiveFault
 from evmesh.network.cluster.node_flaws import Flaws
-from evmesh.network.cluster.reports import NodeReport, Reports, listed, state_that_stops
+from evmesh.network.cluster.reports import NodeReport, Reports, listed
 from evmesh.network.faults.kinds import Group
 from evmesh.node.primitives.frozen import frozen
 
@@ -53,20 +53,6 @@ def spoiling(reports: Reports) -> list[Cause]:
     return [
         Cause(fault.action.targets or everybody, str(fault), fault.kind, fault.clock) for fault in reports.board.lasting
     ]
-
-
-def missing_state(reports: Reports) -> list[Cause]:
-    """The nodes whose next block waits for another chain's state, combined by the reason."""
-    found: dict[str, list[str]] = {}
-    for report in reports.answering:
-        if entries := state_that_stops(report.status):
-            found.setdefault(f"waiting for the other chain: {why_missing(entries)}", []).append(report.name)
-    return [Cause(tuple(names), why) for why, names in found.items()]
-
-
-def why_missing(entries: Iterable[Mapping[str, Any]]) -> str:
-    """Why the state of these entries of ``missingState`` is not here."""
-    return next((str(entry["problem"]) for entry in entries if entry["problem"]), "its node has not answered yet")
 
 
 def with_active_faults(reports: Reports, causes: list[Cause]) -> list[Cause]:

@@ -17,8 +17,8 @@ from typing import Any, Final
 
 from evmesh.network.client import NodeClient, NodeUnreachable, RpcError, ask_all
 from evmesh.network.cluster.fault_board import Board, read_board
+from evmesh.network.cluster.held_back import reason_for_no_block
 from evmesh.network.cluster.observer import clients_of, ms_until_free_slot
-from evmesh.network.cluster.reports import state_that_stops
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.cluster.supply_check import check_supply, worth_checking
 from evmesh.network.failures import Failure
@@ -84,8 +84,8 @@ class _Answer:
     slots_per_epoch: int = 0
     waits_for_clock: bool = False
     """The node's head, or the genesis block, is in the future."""
-    waits_for_state: bool = False
-    """Its next block needs state that the other chain's node has not sent."""
+    holds_back: bool = False
+    """It waits for another chain's state, or leaves out a transaction, and that can stop the chain."""
 
 
 class ChainWatch:
@@ -111,7 +111,7 @@ class ChainWatch:
         self._by_decisions = False
         """Whether the network makes blocks on demand. Its chain can then return to earlier blocks; decisions stay."""
         self.idle = False
-        """No block is due: blocks come on demand and nothing is to decide, or a node waits for its clock or state."""
+        """No block is due: nothing asks for one, or a node waits for its clock or holds something back."""
         self.slots_per_epoch = 0
         """0 without epochs, and until a node has answered."""
 
@@ -151,7 +151,7 @@ class ChainWatch:
         answering = [answer for answer in answers if isinstance(answer, _Answer)]
         self._by_decisions = any(answer.waiting is not None for answer in answering)
         no_demand = self._by_decisions and not any(answer.waiting for answer in answering)
-        self.idle = no_demand or any(answer.waits_for_clock or answer.waits_for_state for answer in answering)
+        self.idle = no_demand or any(answer.waits_for_clock or answer.holds_back for answer in answering)
         self.slots_per_epoch = max((answer.slots_per_epoch for answer in answering), default=self.slots_per_epoch)
         for client, answer in zip(asked, answers, strict=True):
             if isinstance(answer, _Answer):
@@ -354,7 +354,7 @@ def _ask(client: NodeClient) -> _Answer | None:
             None if decided is None else bool(decided["waiting"]),
             int(consensus.get("slotsPerEpoch", 0)),
             ms_until_free_slot(consensus, slot_ms) > slot_ms,
-            bool(state_that_stops(status)),
+            bool(reason_for_no_block(status)),
         )
     except (KeyError, ValueError, TypeError, AttributeError) as error:
         raise Failure(f"{client.name}: evmesh_status cannot be read: {error!r}") from None

@@ -11,7 +11,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import asdict, replace
 from typing import Any, Final
 
-from evmesh.network.cluster.causes import Cause, causes_of, missing_state, spoiling, with_active_faults
+from evmesh.network.cluster.causes import Cause, causes_of, spoiling, with_active_faults
+from evmesh.network.cluster.held_back import causes_for_no_block
 from evmesh.network.cluster.observer import ms_until_free_slot
 from evmesh.network.cluster.reports import NodeReport, Reports, braced, listed
 from evmesh.node.primitives.frozen import frozen
@@ -102,22 +103,22 @@ def why(reports: Reports) -> Answer:
 
 def why_stalled(reports: Reports) -> Answer:
     """Why there are no new blocks."""
-    return _nobody(reports) or _with_missing_state(reports, _DIAGNOSES[reports.engine][0](reports))
+    return _nobody(reports) or _with_held_back(reports, _DIAGNOSES[reports.engine][0](reports))
 
 
 def why_not_final(reports: Reports) -> Answer:
     """Why blocks do not become final. For engines with immediate finality this is the same as ``why_stalled``."""
-    return _nobody(reports) or _with_missing_state(reports, _DIAGNOSES[reports.engine][1](reports))
+    return _nobody(reports) or _with_held_back(reports, _DIAGNOSES[reports.engine][1](reports))
 
 
-def _with_missing_state(reports: Reports, answer: Answer) -> Answer:
-    """Nodes that wait for another chain's state do not vote. Without other faults, that is the whole answer."""
-    causes = missing_state(reports) if answer.has_stopped else []
+def _with_held_back(reports: Reports, answer: Answer) -> Answer:
+    """Add what nodes hold back. Without other faults that is the whole answer: there is nothing to vote on."""
+    causes = causes_for_no_block(reports) if answer.has_stopped else []
     if not causes:
         return answer
     if _absent(reports) or reports.board.lasting:
         return replace(answer, causes=(*answer.causes, *causes))
-    headline = "No blocks come, because state of the other chain is missing."
+    headline = "No blocks come, although all nodes run."
     return Answer(False, headline, causes=tuple(causes), pace="stopped")
 
 

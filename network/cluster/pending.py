@@ -6,8 +6,9 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from evmesh.network.client import Ask, NodeClient, ask_all
-from evmesh.network.cluster.causes import Cause, why_missing
+from evmesh.network.cluster.causes import Cause
 from evmesh.network.cluster.diagnosis import Answer, why_not_final, why_stalled
+from evmesh.network.cluster.held_back import reason_for_transaction
 from evmesh.network.cluster.observer import clients_of
 from evmesh.network.cluster.reports import Reports, listed, take_reports
 from evmesh.network.cluster.run_directory import RunDirectory
@@ -113,7 +114,7 @@ def _reason_of_sender(reports: Reports, client: NodeClient, transaction: Json, b
     waiting = {_number(one, "nonce"): one for one in executable if one["hash"] not in taken}
 
     def reason_of(one: Json) -> str | None:
-        return _unfit(client, one, block, balance) or _lacks_state(reports, one)
+        return _unfit(client, one, block, balance) or reason_for_transaction(reports, one["hash"])
 
     for earlier_nonce, earlier in sorted(waiting.items()):
         if earlier_nonce < nonce and (reason := reason_of(earlier)):
@@ -139,13 +140,6 @@ def _unfit(client: NodeClient, transaction: Json, block: Json, balance: int) -> 
     if balance < cost:
         return f"may cost {cost} wei, and its sender has {balance}."
     return None
-
-
-def _lacks_state(reports: Reports, transaction: Json) -> str | None:
-    """As ``_unfit``, for a transaction that waits for another chain's state."""
-    everything = (entry for report in reports.answering for entry in report.status.get("missingState", ()))
-    entries = [entry for entry in everything if entry["transaction"] == transaction["hash"]]
-    return f"waits for the other chain: {why_missing(entries)}." if entries else None
 
 
 def _number(members: Json, key: str) -> int:

@@ -263,12 +263,6 @@ def _ask(client: NodeClient) -> tuple[dict[str, Any], dict[str, Any], float]:
     return status, consensus, (time.monotonic_ns() - began) / 1_000_000
 
 
-def state_that_stops(status: Mapping[str, Any]) -> list[Mapping[str, Any]]:
-    """The entries of a node's ``missingState`` that stop its chain. Only automine waits for a transaction."""
-    automine = status.get("decided", {}).get("mining") == "demand"
-    return [entry for entry in status.get("missingState", ()) if automine or entry["transaction"] is None]
-
-
 def braced(names: Iterable[str]) -> str:
     """``{n0,n1}``."""
     return "{" + ",".join(names) + "}"

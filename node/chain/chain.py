@@ -183,6 +183,10 @@ class Chain:
         access_list = None if block.header.block_access_list_hash is None else rlp.EMPTY_LIST
         self._candidates.add(Candidate(block, (), genesis.state, None, (), access_list))
 
+    def left_out(self) -> Mapping[Hash32, str]:
+        """The transactions that this node puts into no more blocks, each with the reason."""
+        return self._payloads.left_out.copy()  # a worker can add one meanwhile
+
     def is_left_out(self, tx: Transaction) -> bool:
         """Whether this node leaves the transaction out: it is too slow, makes blocks invalid, or lacks state."""
         return self._payloads.is_left_out(tx)

@@ -92,8 +92,8 @@ class Payloads:
         self._publish = publish
         self.head_of_chain: Callable[[], Header]
         """Set by the chain."""
-        self._left_out: dict[Hash32, None] = {}
-        """Hashes of transactions that took longer than ALONE_MS_MAX or made a block invalid, oldest first."""
+        self.left_out: dict[Hash32, str] = {}
+        """Transactions that took longer than ALONE_MS_MAX or made a block invalid, with the reason; oldest first."""
         self.bad_blocks = BadBlocks()
         self._pinned = pinned
         self.ahead = None if pinned is None else ReadingAhead(pinned, runtime, log, self._rehearse)
@@ -279,24 +279,24 @@ class Payloads:
                 if culprit is None:
                     raise
                 self._leave_out(culprit, "makes its block invalid", why=str(refusal))
-                candidates = [tx for tx in candidates if tx is not culprit]  # _left_out can forget it
+                candidates = [tx for tx in candidates if tx is not culprit]  # left_out can forget it
 
     def _leave_out(self, tx: Transaction, problem: str, **facts: object) -> None:
         self._log.warning(f"a transaction {problem}: no more blocks with it", tx=tx.hash, **facts)
-        self._left_out[tx.hash] = None
-        if len(self._left_out) > LEFT_OUT_MAX:
-            del self._left_out[next(iter(self._left_out))]
+        self.left_out[tx.hash] = problem
+        if len(self.left_out) > LEFT_OUT_MAX:
+            del self.left_out[next(iter(self.left_out))]
 
     def is_left_out(self, tx: Transaction) -> bool:
         """Whether it took too long in an earlier block or made it invalid, or lacks facts of the pinned block."""
-        return tx.hash in self._left_out or (self.ahead is not None and tx.hash in self.ahead)
+        return tx.hash in self.left_out or (self.ahead is not None and tx.hash in self.ahead)
 
     def _without_left_out(self, candidates: Sequence[Transaction], with_held: bool) -> Iterator[Transaction]:
         """Yield the candidates for a block. Times each: the builder executes it before it takes the next."""
         clock = self._runtime.clock
         ended_ms = clock.monotonic_ms()
         for tx in candidates:
-            left_out = (tx.hash in self._left_out) if with_held else self.is_left_out(tx)
+            left_out = (tx.hash in self.left_out) if with_held else self.is_left_out(tx)
             if left_out:
                 continue
             self._tried = tx
@@ -304,7 +304,7 @@ class Payloads:
             began_ms, ended_ms = ended_ms, clock.monotonic_ms()
             elapsed_ms = ended_ms - began_ms
             if elapsed_ms > ALONE_MS_MAX:
-                self._leave_out(tx, "takes too long here", ms=elapsed_ms)
+                self._leave_out(tx, "takes too long", ms=elapsed_ms)
         self._tried = None
 
 

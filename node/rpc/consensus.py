@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from itertools import islice
 from typing import Any, Final
 
@@ -12,6 +13,7 @@ from evmesh.node.consensus.summary import summary_of
 from evmesh.node.evm.native import choice
 from evmesh.node.p2p.peer import PeerInfo
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
+from evmesh.node.primitives.scalars import Hash32
 from evmesh.node.rpc.api import Api
 from evmesh.node.rpc.backend import canonical
 from evmesh.node.rpc.block_lookup import INLINE_TRANSACTIONS_MAX
@@ -20,12 +22,13 @@ from evmesh.node.rpc.errors import invalid_params, refused
 from evmesh.node.rpc.methods import Json, method
 from evmesh.node.rpc.net import client_version
 from evmesh.node.rpc.parameters import BlockId, BlockNumber, Tag
+from evmesh.node.txpool.pool import TxPool
 from evmesh.node.types.blocks import Header
 
 STATE_ROOTS_MAX: Final = 1_024
 BLOCKS_MAX: Final = 1_024
 LINKS_CHECKED: Final = 64
-MISSING_STATE_MAX: Final = 256
+HELD_BACK_MAX: Final = 256
 
 
 def plain(value: Any) -> Any:
@@ -65,8 +68,9 @@ def status(api: Api, tree: bool = True) -> Json:
     decision, whether work is ``waiting``, and how ``mining`` is set: demand, interval or off; ``role`` is validator,
     follower, archive, or joining during fast sync; ``health`` is "ok" or describes the problem.
 
-    ``missingState`` is there while something waits for another chain's state: at most 256 of {transaction, problem}.
-    ``transaction`` is null for a block; ``problem`` says why the last request failed, and is empty if none has.
+    Two lists of at most 256 {transaction, problem} are only there if they have entries. ``leftOut``: waiting
+    transactions that this node puts into no block. ``missingState``: what waits for another chain's state; for a block
+    ``transaction`` is null, and ``problem`` is empty until a request has failed.
 
     With ``tree`` false, ``consensus`` lacks the unfinalized blocks. Use that to poll, because their number has no limit
     while finality stalls.
@@ -86,7 +90,7 @@ def status(api: Api, tree: bool = True) -> Json:
         "role": facts.pop("role", None) or ("validator" if facts.get("validator") else "follower"),
         **_marks(chain),
         **_decided(api),
-        **_missing_state(chain),
+        **_held_back(chain, backend.pool),
         "evm": choice.kind_of(backend.vm),
         "peers": [_peer(peer) for peer in backend.peers()],
         "consensus": plain(facts),
@@ -97,10 +101,15 @@ def status(api: Api, tree: bool = True) -> Json:
     }
 
 
-def _missing_state(chain: Chain) -> Json:
-    waiting = () if chain.ahead is None else islice(chain.ahead.waiting(), MISSING_STATE_MAX)
-    entries = [{"transaction": plain(transaction), "problem": problem} for transaction, problem in waiting]
-    return {"missingState": entries} if entries else {}
+def _held_back(chain: Chain, pool: TxPool) -> Json:
+    def entries(found: Iterable[tuple[Hash32 | None, str]]) -> list[Json]:
+        return [{"transaction": plain(tx_hash), "problem": why} for tx_hash, why in islice(found, HELD_BACK_MAX)]
+
+    lists = {
+        "leftOut": entries(entry for entry in chain.left_out().items() if entry[0] in pool),
+        "missingState": entries(() if chain.ahead is None else chain.ahead.waiting()),
+    }
+    return {name: found for name, found in lists.items() if found}
 
 
 def _decided(api: Api) -> Json:

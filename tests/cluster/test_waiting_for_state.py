@@ -58,7 +58,7 @@ def test_a_transaction_stops_automine(net, relay, origin):
     assert KEY not in headline
     assert f"It waits for {first}" in why_pending(net.run, second).headline
     net.wait_until(lambda: not why(take_reports(net.run)).well, 30)
-    assert why(take_reports(net.run)).headline == "No blocks come, because state of the other chain is missing."
+    assert why(take_reports(net.run)).headline == "No blocks come, although all nodes run."
     relay.fault = ""
     net.wait_included(second, 3)
     net.wait_until(lambda: not any(missing_state(net)), 30)

@@ -223,7 +223,7 @@ def test_a_block_that_waits_for_another_chain_is_named_with_and_without_other_fa
         node.status["missingState"] = [{"transaction": None, "problem": "HTTP 503"}]
     nodes[2].status["missingState"] = [{"transaction": "0x01", "problem": "HTTP 503"}]
     cause = "Cause: n0 and n1: waiting for the other chain: HTTP 503"
-    assert why(reports(nodes)).lines() == ["No blocks come, because state of the other chain is missing.", cause]
+    assert why(reports(nodes)).lines() == ["No blocks come, although all nodes run.", cause]
     with_fault = why(reports(nodes, on("partition", "n0", "n1"))).lines()
     assert "lacks votes" in with_fault[0]
     assert cause in with_fault
