@@ -228,11 +228,8 @@ def _resume(given: dict[str, Any], clean: bool, out: Output) -> RunDirectory:
     _require_own_ports(network, links.Wiring.read(run.path))
     if remote:
         _change_remote(run, remote)
-    if run.is_forked and not Source.read(run.path / run_directory.REMOTE_FOLDER).urls:
-        out.progress(
-            f"warning: {run.name} has no URL of the other chain, because snapshots leave it out. "
-            "Without --fork-url it can only use state that it has read before"
-        )
+    if run.is_forked:
+        _warn_without_url(run, out)
     if page or network.page_port is not None:
         _place_page(run, network, page, out)
     return run
@@ -246,6 +243,19 @@ def _change_remote(run: RunDirectory, given: dict[str, Any]) -> None:
     asked = Manifest().with_values(given, "command line")
     source = Source.read(folder)
     replace(source, urls=asked.fork_url or source.urls, headers=asked.fork_header or source.headers).write(folder)
+
+
+def _warn_without_url(run: RunDirectory, out: Output) -> None:
+    try:
+        urls = Source.read(run.path / run_directory.REMOTE_FOLDER).urls
+    except Failure as failure:  # the nodes can run without that file
+        out.progress(f"warning: {failure.message}; {run.name} can only use state that it has read before")
+        return
+    if not urls:
+        out.progress(
+            f"warning: {run.name} has no URL of the other chain, because snapshots leave it out. "
+            "Without --fork-url it can only use state that it has read before"
+        )
 
 
 def _place_page(run: RunDirectory, network: NetworkFile, wanted: dict[str, Any], out: Output) -> None:

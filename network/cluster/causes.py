@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from evmesh.network.cluster.fault_board import ActiveFault
+from evmesh.network.cluster.held_back import reason_for_no_block
 from evmesh.network.cluster.node_flaws import Flaws
 from evmesh.network.cluster.reports import NodeReport, Reports, listed
 from evmesh.network.faults.kinds import Group
@@ -53,6 +54,15 @@ def spoiling(reports: Reports) -> list[Cause]:
     return [
         Cause(fault.action.targets or everybody, str(fault), fault.kind, fault.clock) for fault in reports.board.lasting
     ]
+
+
+def causes_for_no_block(reports: Reports) -> list[Cause]:
+    """What the nodes hold back, if that can stop the chain. Nodes with the same reason are combined."""
+    found: dict[str, list[str]] = {}
+    for report in reports.answering:
+        if reason := reason_for_no_block(report.status):
+            found.setdefault(reason, []).append(report.name)
+    return [Cause(tuple(names), reason) for reason, names in found.items()]
 
 
 def with_active_faults(reports: Reports, causes: list[Cause]) -> list[Cause]:

@@ -11,8 +11,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import asdict, replace
 from typing import Any, Final
 
-from evmesh.network.cluster.causes import Cause, causes_of, spoiling, with_active_faults
-from evmesh.network.cluster.held_back import causes_for_no_block
+from evmesh.network.cluster.causes import Cause, causes_for_no_block, causes_of, spoiling, with_active_faults
 from evmesh.network.cluster.observer import ms_until_free_slot
 from evmesh.network.cluster.reports import NodeReport, Reports, braced, listed
 from evmesh.node.primitives.frozen import frozen
@@ -116,7 +115,7 @@ def _with_held_back(reports: Reports, answer: Answer) -> Answer:
     causes = causes_for_no_block(reports) if answer.has_stopped else []
     if not causes:
         return answer
-    if _absent(reports) or reports.board.lasting:
+    if _absent(reports) or reports.board.lasting or reports.flaws:
         return replace(answer, causes=(*answer.causes, *causes))
     headline = "No blocks come, although all nodes run."
     return Answer(False, headline, causes=tuple(causes), pace="stopped")

@@ -8,7 +8,7 @@ from typing import Any, Final
 from evmesh.network.client import Ask, NodeClient, ask_all
 from evmesh.network.cluster.causes import Cause
 from evmesh.network.cluster.diagnosis import Answer, why_not_final, why_stalled
-from evmesh.network.cluster.held_back import reason_for_transaction
+from evmesh.network.cluster.held_back import why_missing
 from evmesh.network.cluster.observer import clients_of
 from evmesh.network.cluster.reports import Reports, listed, take_reports
 from evmesh.network.cluster.run_directory import RunDirectory
@@ -53,8 +53,8 @@ def why_waits(reports: Reports, clients: Sequence[NodeClient], transaction_hash:
     if not knowing:
         return Answer(
             False,
-            "No node knows this transaction: it was never sent here, was refused, or was replaced by another one "
-            "of the same sender and nonce.",
+            "No node knows this transaction: it was never sent here, was refused, was dropped, or was replaced by "
+            "another one of the same sender and nonce.",
         )
     client = next(client for client in clients if client.name == knowing[0])
     unaware = [name for name in found if name not in knowing]
@@ -114,7 +114,7 @@ def _reason_of_sender(reports: Reports, client: NodeClient, transaction: Json, b
     waiting = {_number(one, "nonce"): one for one in executable if one["hash"] not in taken}
 
     def reason_of(one: Json) -> str | None:
-        return _unfit(client, one, block, balance) or reason_for_transaction(reports, one["hash"])
+        return _unfit(client, one, block, balance) or _held_back(reports, one["hash"])
 
     for earlier_nonce, earlier in sorted(waiting.items()):
         if earlier_nonce < nonce and (reason := reason_of(earlier)):
@@ -139,6 +139,25 @@ def _unfit(client: NodeClient, transaction: Json, block: Json, balance: int) -> 
     cost = gas * offered + _number(transaction, "value")
     if balance < cost:
         return f"may cost {cost} wei, and its sender has {balance}."
+    return None
+
+
+def _held_back(reports: Reports, transaction_hash: str) -> str | None:
+    """Why nodes hold a transaction back, as a sentence without its subject; or None."""
+
+    def by_node(key: str) -> dict[str, Json]:
+        return {
+            report.name: entry
+            for report in reports.answering
+            for entry in report.status.get(key, ())
+            if entry["transaction"] == transaction_hash
+        }
+
+    if found := by_node("leftOut"):
+        problem = next(iter(found.values()))["problem"]
+        return f"is left out of blocks by {listed(found)}, because it {problem}: replace it by one with its nonce."
+    if found := by_node("missingState"):
+        return f"waits for the other chain: {why_missing(found.values())}."
     return None
 
 

@@ -111,5 +111,9 @@ def test_a_loaded_snapshot_asks_for_the_url(shell, origin, tmp_path):
             code, _, err = shell.run("up", "-d", "--resume", "--name", "no-url", *more)
             assert (code, "warning: no-url has no URL" in err) == (0, warns)
             shell.json("down", "no-url")
+        (source,) = shell.state.glob("*/no-url/remote/source.json")
+        source.unlink()
+        code, _, err = shell.run("up", "-d", "--resume", "--name", "no-url")
+        assert (code, "can only use state that it has read before" in err) == (0, True)
     finally:
         shell.run("down", "no-url", "--remove")
