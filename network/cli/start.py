@@ -247,15 +247,14 @@ def _change_remote(run: RunDirectory, given: dict[str, Any]) -> None:
 
 def _warn_without_url(run: RunDirectory, out: Output) -> None:
     try:
-        urls = Source.read(run.path / run_directory.REMOTE_FOLDER).urls
+        if Source.read(run.path / run_directory.REMOTE_FOLDER).urls:
+            return
+        cause = "snapshots leave it out, so give it with --fork-url"
     except Failure as failure:  # the nodes can run without that file
-        out.progress(f"warning: {failure.message}; {run.name} can only use state that it has read before")
-        return
-    if not urls:
-        out.progress(
-            f"warning: {run.name} has no URL of the other chain, because snapshots leave it out. "
-            "Without --fork-url it can only use state that it has read before"
-        )
+        cause = failure.message
+    out.progress(
+        f"warning: {run.name} has no URL of the other chain, and can only use state that it has read before: {cause}"
+    )
 
 
 def _place_page(run: RunDirectory, network: NetworkFile, wanted: dict[str, Any], out: Output) -> None:

@@ -85,7 +85,7 @@ class _Answer:
     waits_for_clock: bool = False
     """The node's head, or the genesis block, is in the future."""
     holds_back: bool = False
-    """It waits for another chain's state, or leaves out a transaction, and that can stop the chain."""
+    """The node may make no block, because it waits for another chain's state or leaves out a transaction."""
 
 
 class ChainWatch:

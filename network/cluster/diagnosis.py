@@ -111,7 +111,7 @@ def why_not_final(reports: Reports) -> Answer:
 
 
 def _with_held_back(reports: Reports, answer: Answer) -> Answer:
-    """Add what nodes hold back. Without other faults that is the whole answer: there is nothing to vote on."""
+    """Add what the nodes hold back to the causes of a stop. If there is no fault, it replaces the missing votes."""
     causes = causes_for_no_block(reports) if answer.has_stopped else []
     if not causes:
         return answer

@@ -11,8 +11,8 @@ from typing import Any
 
 
 def reason_for_no_block(status: Mapping[str, Any]) -> str:
-    """What a node with this status holds back, if that can stop the chain; else empty."""
-    automine = status.get("decided", {}).get("mining") == "demand"  # other blocks do not wait for a transaction
+    """Why the node may make no block, although it has no fault. Empty if it holds back nothing that stops blocks."""
+    automine = status.get("decided", {}).get("mining") == "demand"  # only then does a block need a transaction
     if missing := [entry for entry in status.get("missingState", ()) if automine or entry["transaction"] is None]:
         return f"waiting for the other chain: {why_missing(missing)}"
     if automine and (left_out := status.get("leftOut")):
@@ -21,5 +21,5 @@ def reason_for_no_block(status: Mapping[str, Any]) -> str:
 
 
 def why_missing(entries: Iterable[Mapping[str, Any]]) -> str:
-    """Why the state that these entries of ``missingState`` wait for is not here."""
-    return next((str(entry["problem"]) for entry in entries if entry["problem"]), "its node has not answered yet")
+    """The first error in these entries of ``missingState``. Without one, the other chain's node is only slow."""
+    return next((str(entry["problem"]) for entry in entries if entry["problem"]), "no answer yet")

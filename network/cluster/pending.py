@@ -155,7 +155,8 @@ def _held_back(reports: Reports, transaction_hash: str) -> str | None:
 
     if found := by_node("leftOut"):
         problem = next(iter(found.values()))["problem"]
-        return f"is left out of blocks by {listed(found)}, because it {problem}: replace it by one with its nonce."
+        advice = "send another transaction with the same nonce and a higher fee."
+        return f"is left out of blocks by {listed(found)}, because it {problem}: {advice}"
     if found := by_node("missingState"):
         return f"waits for the other chain: {why_missing(found.values())}."
     return None

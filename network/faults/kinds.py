@@ -243,7 +243,7 @@ def lies_under(engine: EngineFacts) -> tuple[str, ...]:
 
 
 def warn_of_lies_without_effect(kinds: Iterable[str], engine: str) -> None:
-    """Warn if the engine lacks one of these faults. It is no error, so that one plan can run under all engines."""
+    """Warn of lies that the engine's validators cannot tell. They are no error, so one plan can serve all engines."""
     for kind in dict.fromkeys(kinds):
         if kind in BYZANTINE and kind not in lies_under(ENGINES[engine]):
             say(f"warning: {kind} has no effect under {engine}", sys.stderr)

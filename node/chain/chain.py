@@ -183,7 +183,7 @@ class Chain:
         access_list = None if block.header.block_access_list_hash is None else rlp.EMPTY_LIST
         self._candidates.add(Candidate(block, (), genesis.state, None, (), access_list))
 
-    def left_out(self) -> Mapping[Hash32, str]:
+    def left_out_for_good(self) -> Mapping[Hash32, str]:
         """The transactions that this node puts into no more blocks, each with the reason."""
         return self._payloads.left_out.copy()  # a worker can add one meanwhile
 

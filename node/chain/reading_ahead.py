@@ -49,7 +49,7 @@ class _Job:
 
 
 class ReadingAhead:
-    """The transactions that wait for facts."""
+    """The transactions and blocks that wait for facts."""
 
     def __init__(self, pinned: PinnedFacts, runtime: Runtime, log: Log, rehearse: Rehearse) -> None:
         self._pinned = pinned
@@ -81,7 +81,7 @@ class ReadingAhead:
         return transaction_hash in self._held
 
     def waiting(self) -> Iterator[tuple[Hash32 | None, str]]:
-        """What waits for a fetch: a transaction, or None for a block. With the reason why its last fetch failed."""
+        """Yield each waiting transaction, or None for a block, and why its last fetch failed (empty if none has)."""
         yield from ((None, problem) for problem in self._blocks_lacking.values())
         yield from self._lacking.items()
 

@@ -68,9 +68,9 @@ def status(api: Api, tree: bool = True) -> Json:
     decision, whether work is ``waiting``, and how ``mining`` is set: demand, interval or off; ``role`` is validator,
     follower, archive, or joining during fast sync; ``health`` is "ok" or describes the problem.
 
-    Two lists of at most 256 {transaction, problem} are only there if they have entries. ``leftOut``: waiting
-    transactions that this node puts into no block. ``missingState``: what waits for another chain's state; for a block
-    ``transaction`` is null, and ``problem`` is empty until a request has failed.
+    ``leftOut`` lists the pool's transactions that this node puts into no block. ``missingState`` lists what waits for
+    another chain's state. Each has at most 256 {transaction, problem}, and is absent if it is empty. In
+    ``missingState``, ``transaction`` is null if a block waits, and ``problem`` is empty until a request has failed.
 
     With ``tree`` false, ``consensus`` lacks the unfinalized blocks. Use that to poll, because their number has no limit
     while finality stalls.
@@ -106,7 +106,7 @@ def _held_back(chain: Chain, pool: TxPool) -> Json:
         return [{"transaction": plain(tx_hash), "problem": why} for tx_hash, why in islice(found, HELD_BACK_MAX)]
 
     lists = {
-        "leftOut": entries(entry for entry in chain.left_out().items() if entry[0] in pool),
+        "leftOut": entries(entry for entry in chain.left_out_for_good().items() if entry[0] in pool),
         "missingState": entries(() if chain.ahead is None else chain.ahead.waiting()),
     }
     return {name: found for name, found in lists.items() if found}
