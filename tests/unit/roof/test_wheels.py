@@ -31,6 +31,7 @@ NOT_ON_ALPINE = "llvmlite"
 """What evmesh does without there, when somebody installs the others by hand."""
 OPTIONS = {"index-url": "--default-index", "extra-index-url": "--index", "find-links": "--find-links"}
 """pip's names for where packages come from, and uv's."""
+ONLY_WHEELS = "--only-binary=:all:"
 NO_ANSWER = 2
 """uv's exit code where an index could not be asked."""
 
@@ -56,29 +57,42 @@ def index_options() -> list[str]:
     return options
 
 
-def resolve(requirements: list[str], python: str, platform: str) -> str:
-    """What stands against installing these from wheels alone; empty where nothing does."""
-    command = [sys.executable, "-m", "uv", "pip", "compile", "-", "--quiet", "--only-binary=:all:"]
+def resolve(requirements: str, python: str, platform: str, *options: str) -> subprocess.CompletedProcess[str]:
+    """Let uv choose versions. It prints them as requirements."""
+    command = [sys.executable, "-m", "uv", "pip", "compile", "-", "--quiet", *options]
     command += ["--index-strategy=unsafe-best-match", f"--python={sys.executable}", *index_options()]
     command += [f"--python-version={python}", f"--python-platform={platform}"]
-    asked = "\n".join(requirements)
-    done = subprocess.run(command, input=asked, capture_output=True, text=True, cwd=os.sep)
+    done = subprocess.run(command, input=requirements, capture_output=True, text=True, cwd=os.sep)
     if done.returncode == NO_ANSWER:
         pytest.skip(f"no package index: {done.stderr.splitlines()[0]}")
+    return done
+
+
+def missing_wheels(requirements: list[str], python: str, platform: str, *options: str) -> str:
+    """What an installation with these options would have to compile; empty if nothing.
+
+    By default pip takes the newest version, even if only an older one has a wheel.
+    """
+    done = resolve("\n".join(requirements), python, platform, *options)
+    if not done.returncode:
+        done = resolve(done.stdout, python, platform, ONLY_WHEELS)
     return done.stderr if done.returncode else ""
 
 
 @pytest.mark.parametrize("python", PYTHONS)
 @pytest.mark.parametrize("platform", PLATFORMS)
 def test_all_dependencies_have_wheels(platform: str, python: str) -> None:
-    requirements = PROJECT["dependencies"]
+    """If a library stops making wheels for a platform, give it an upper bound there."""
+    requirements, options = PROJECT["dependencies"], []
     if platform.startswith("Alpine"):
-        requirements = [line for line in requirements if not line.startswith(NOT_ON_ALPINE)]
-    assert resolve(requirements, python, PLATFORMS[platform]) == ""
+        requirements, options = [line for line in requirements if not line.startswith(NOT_ON_ALPINE)], [ONLY_WHEELS]
+    assert missing_wheels(requirements, python, PLATFORMS[platform], *options) == ""
 
 
-def test_a_missing_wheel_is_noticed() -> None:
-    assert "no usable wheels" in resolve(["llvmlite"], PYTHONS[0], PLATFORMS["Alpine x86-64"])
+def test_a_missing_wheel_is_noticed_even_if_an_older_version_has_one() -> None:
+    asked = (["llvmlite"], PYTHONS[0], PLATFORMS["macOS x86-64"])
+    assert "llvmlite==" in missing_wheels(*asked)
+    assert missing_wheels(*asked, ONLY_WHEELS) == ""
 
 
 USES_THE_LIBRARIES = (
@@ -100,7 +114,7 @@ def test_the_oldest_and_newest_allowed_versions_work(tmp_path, resolution):
     """
     # another LLVM would compile the native machine again
     wanted = [one for one in PROJECT["dependencies"] if not one.startswith("llvmlite")]
-    command = [sys.executable, "-m", "uv", "pip", "install", "--quiet", "--only-binary=:all:", f"--target={tmp_path}"]
+    command = [sys.executable, "-m", "uv", "pip", "install", "--quiet", ONLY_WHEELS, f"--target={tmp_path}"]
     command += [f"--resolution={resolution}", "--index-strategy=unsafe-best-match", f"--python={sys.executable}"]
     done = subprocess.run([*command, *index_options(), *wanted], capture_output=True, text=True, cwd=os.sep)
     if done.returncode == NO_ANSWER:
