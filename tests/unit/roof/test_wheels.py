@@ -74,7 +74,7 @@ def missing_wheels(requirements: list[str], python: str, platform: str, *options
     By default pip takes the newest version, even if only an older one has a wheel.
     """
     done = resolve("\n".join(requirements), python, platform, *options)
-    if not done.returncode:
+    if not done.returncode and ONLY_WHEELS not in options:
         done = resolve(done.stdout, python, platform, ONLY_WHEELS)
     return done.stderr if done.returncode else ""
 
@@ -87,6 +87,14 @@ def test_all_dependencies_have_wheels(platform: str, python: str) -> None:
     if platform.startswith("Alpine"):
         requirements, options = [line for line in requirements if not line.startswith(NOT_ON_ALPINE)], [ONLY_WHEELS]
     assert missing_wheels(requirements, python, PLATFORMS[platform], *options) == ""
+
+
+@pytest.mark.parametrize("python", PYTHONS)
+@pytest.mark.parametrize("platform", [name for name in PLATFORMS if not name.startswith("Alpine")])
+def test_the_tools_for_developers_have_wheels(platform: str, python: str) -> None:
+    """scripts/test installs them, and asks for wheels only."""
+    tools = [line for extra in PROJECT["optional-dependencies"].values() for line in extra]
+    assert missing_wheels([*PROJECT["dependencies"], *tools], python, PLATFORMS[platform], ONLY_WHEELS) == ""
 
 
 def test_a_missing_wheel_is_noticed_even_if_an_older_version_has_one() -> None:
