@@ -28,11 +28,8 @@ from evmesh.node.execution.validity import CheckedTransaction, nonce_mismatch
 from evmesh.node.primitives import rlp
 from evmesh.node.primitives.frozen import frozen
 from evmesh.node.primitives.scalars import U64_MAX, ZERO_HASH, Address, Hash32
-from evmesh.node.state.commit import commit
-from evmesh.node.state.diff import StateDiff
-from evmesh.node.state.journal import JournaledState
-from evmesh.node.state.listing_journal import ListingJournal
-from evmesh.node.state.overrides import AccountOverride, OverlayView, override_accounts
+from evmesh.node.state.overrides import AccountOverride, override_accounts
+from evmesh.node.state.running_root import RunningRoot
 from evmesh.node.state.view import StateView
 from evmesh.node.trie.nodes import NodeSource
 from evmesh.node.types.blocks import Block, Header, Withdrawal
@@ -146,9 +143,7 @@ def simulate(setup: SimulationSetup, blocks: Sequence[SimulatedBlock]) -> list[S
 class _Simulation:
     def __init__(self, setup: SimulationSetup) -> None:
         self._setup = setup
-        self._journal = JournaledState(setup.view)
-        self._earlier = StateDiff()
-        """The changes before ``_journal`` began."""
+        self._state = RunningRoot(setup.view, setup.nodes)
         self._hashes: dict[int, Hash32] = {}
         self._gas_left = setup.gas_cap
 
@@ -214,12 +209,11 @@ class _Simulation:
         context = replace(execution_context(header, spec, setup.vm, setup.chain_id, self._block_hash), spec=moved)
         if block.overrides.blob_base_fee is not None:
             context = replace(context, block=replace(context.block, blob_base_fee=block.overrides.blob_base_fee))
-        override_accounts(self._journal, block.accounts)
+        override_accounts(self._state.journal, block.accounts)
         if spec.access_lists:
-            # a list has the changes of one block, so each block has a journal of its own
-            self._earlier.add(self._journal.diff())
-            self._journal = ListingJournal(OverlayView(setup.view, self._earlier))
-        run = BlockRun(header, self._journal, context, self._root)
+            self._state.start_access_list()
+        journal = self._state.journal
+        run = BlockRun(header, journal, context, self._state.root)
         run.start()
         transactions, calls = [], []
         logs = 0
@@ -227,9 +221,9 @@ class _Simulation:
             checked = self._checked(request, run.gas_left, context)
             tracer = LogTracer(logs, setup.transfers, context.spec.evm.transfer_logs)
             result = run.apply_checked(checked, tracer)
-            if self._journal.nonce(request.sender) > U64_MAX:
+            if journal.nonce(request.sender) > U64_MAX:
                 # only without validation: overflow of the 64-bit nonce, as in geth
-                self._journal.set_nonce(request.sender, 0)
+                journal.set_nonce(request.sender, 0)
             logs = tracer.next_number
             self._gas_left -= result.gas_used
             transactions.append(checked.tx)
@@ -237,14 +231,14 @@ class _Simulation:
         withdrawals = block.withdrawals if header.withdrawals_root is not None else None
         executed = run.finish(withdrawals)
         if spec.block_reward:
-            pay_rewards(self._journal, header.coinbase, spec.block_reward, (), spec)
+            pay_rewards(journal, header.coinbase, spec.block_reward, (), spec)
         return SimulatedResult(
-            finished(Block(header, tuple(transactions), (), withdrawals), executed, self._root()), calls
+            finished(Block(header, tuple(transactions), (), withdrawals), executed, self._state.root()), calls
         )
 
     def _checked(self, request: CallRequest, gas_left: int, context: ExecutionContext) -> CheckedTransaction:
         """The next call. Raises SimulationError, InvalidTransaction."""
-        journal, environment = self._journal, context.block
+        journal, environment = self._state.journal, context.block
         validation = self._setup.validation
         tx = self._transaction(request, gas_left, context)
         if not validation and tx.max_fee_per_gas == 0 and tx.max_priority_fee_per_gas == 0:
@@ -266,19 +260,13 @@ class _Simulation:
                 SimulationProblem.BLOCK_GAS, f"block gas limit reached: {limit - gas_left} >= {limit}"
             )
         gas = min(gas, self._gas_left)
-        nonce = self._journal.nonce(request.sender) if request.nonce is None else request.nonce
+        nonce = self._state.journal.nonce(request.sender) if request.nonce is None else request.nonce
         if request.gas_price is None and context.spec.has_base_fee:
             return request.transaction(request.type, context.block.chain_id, nonce, gas).sent_by(request.sender)
         # as in geth, the block has a legacy transaction, but the call runs with its access list and authorizations
         legacy = replace(request, gas_price=request.fee_cap)
         raw = rlp.encode((nonce, legacy.fee_cap, gas, request.to or b"", request.value, request.data, 0, 0, 0))
         return legacy.transaction(LEGACY, None, nonce, gas).sent_by(request.sender, raw)
-
-    def _root(self) -> Hash32:
-        changes = StateDiff()
-        changes.add(self._earlier)
-        changes.add(self._journal.diff())
-        return commit(self._setup.view.root, changes, self._setup.nodes).root
 
 
 def _check_nonce(tx: Transaction, sender: Address, state_nonce: int) -> None:

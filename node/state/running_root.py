@@ -1,4 +1,4 @@
-"""The state root after each transaction of a block, at a cost that does not grow with the transactions before it."""
+"""The state root after each transaction or simulated block, at a cost that does not grow with those before it."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from evmesh.node.state.account import Account
 from evmesh.node.state.commit import commit
 from evmesh.node.state.diff import StateDiff
 from evmesh.node.state.journal import JournaledState
+from evmesh.node.state.listing_journal import ListingJournal
 from evmesh.node.state.overrides import OverlayView
 from evmesh.node.state.pinned import ChangedNodes, PinnedView
 from evmesh.node.state.view import StateView, account_key, slot_key
@@ -61,6 +62,11 @@ class RunningRoot:
         if isinstance(self._nodes, ChangedNodes):
             self._restore_leaves(latest, PinnedView(self._root, self._nodes, self._nodes))
         return self._root
+
+    def start_access_list(self) -> None:
+        """Continue with a new journal, which records a block access list (EIP-7928). Raises as ``commit``."""
+        self.root()
+        self.journal = ListingJournal(OverlayView(self._start, self._changes))
 
     def _restore_leaves(self, latest: StateDiff, now: StateView) -> None:
         """Where an account or slot is back at its value from before the block, restore its leaf from then.

@@ -9,6 +9,8 @@ import pytest
 
 from evmesh.node.primitives.scalars import ETHER, Address
 from evmesh.node.rpc.backend import RpcLimits
+from evmesh.node.state import commit
+from evmesh.node.state.view import slot_key
 
 STORE = Address(bytes.fromhex("ea" * 20))
 NOBODY = "0x" + "99" * 20
@@ -45,6 +47,20 @@ async def test_an_access_list_counts_with_each_kind_of_fee(devnet: Any, rpc: Any
     (block,) = await simulated(devnet, {"calls": [call]}, returnFullTransactions=True)
     assert int(block["calls"][0]["gasUsed"], 16) == 21_000 + 2_400 + 1_900
     assert ("accessList" in block["transactions"][0]) is (fee != "gasPrice"), "geth shows a legacy transaction"
+
+
+@pytest.mark.parametrize("config", [{}, {"amsterdamTime": 0}], ids=["osaka", "amsterdam"])
+async def test_a_block_only_commits_its_own_changes(rpc: Any, config: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise the time grows with the square of the blocks."""
+    devnet, committed = rpc.make_devnet(**config), []
+    monkeypatch.setattr(commit, "slot_key", lambda slot: committed.append(slot) or slot_key(slot))
+    slots = range(2**100, 2**100 + 20)
+    changes = [{hexed(rpc.EMITTER): {"stateDiff": {f"0x{slot:064x}": WORD + "01"}}} for slot in slots]
+    blocks = await simulated(devnet, *({"stateOverrides": change} for change in changes))
+    devnet.api.close()
+    devnet.backend.runtime.workers.close()
+    assert len({block["stateRoot"] for block in blocks}) == len(slots)
+    assert [slot for slot in committed if slot in slots] == list(slots)
 
 
 async def test_nothing_is_kept(devnet: Any) -> None:
