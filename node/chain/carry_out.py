@@ -124,15 +124,20 @@ def _take_snapshot(outcome: Outcome) -> Outcome:
     return replace(outcome, position=replace(position, settings=replace(position.settings, snapshots=number + 1)))
 
 
+def _delete_snapshots(chain: Chain, first: int) -> Batch:
+    """A batch that deletes the snapshots from number ``first`` on."""
+    batch = Batch()
+    for key, _ in chain.store.database.iterate(schema.SNAPSHOT, first.to_bytes(8, "big")):
+        batch.delete(key)
+    return batch
+
+
 def _return(chain: Chain, position: Position, snapshot: int, clock: int) -> Outcome:
-    database = chain.store.database
-    raw = database.get(schema.snapshot(snapshot))
+    raw = chain.store.database.get(schema.snapshot(snapshot))
     if raw is None:
         return Outcome(position)
     then = decode_position(raw)
-    batch = Batch()
-    for number in range(snapshot, position.settings.snapshots or 0):
-        batch.delete(schema.snapshot(number))
+    batch = _delete_snapshots(chain, snapshot)
     header = chain.header_by_hash(then.head)
     assert header is not None, "blocks of the ledger are never deleted"
     settings = replace(
@@ -157,9 +162,7 @@ def _roll_back(chain: Chain, position: Position, depth: int, clock: int) -> Outc
 def _reset(chain: Chain, position: Position, order: Reset, clock: int) -> Outcome:
     if order.start is not None and chain.genesis.pin is None:
         return Outcome(position)  # these nodes cannot fetch another chain's state
-    batch = Batch()
-    for number in range(position.settings.snapshots or 0):
-        batch.delete(schema.snapshot(number))
+    batch = _delete_snapshots(chain, 0)
     genesis = chain.genesis if order.start is None else chain.genesis.started_from(order.start)
     block = genesis.block()
     first = first_position(genesis)

@@ -11,6 +11,8 @@ import pytest
 
 from evmesh.node.rpc import dev_dump
 from evmesh.node.rpc.dev_ledger import MINED_MAX
+from evmesh.node.storage import schema
+from evmesh.node.storage.database import Batch
 from tests.unit.rpc.test_dev_ledger import EMITS, OTHER, SOMEBODY, dev, pay
 
 __all__ = ["dev"]
@@ -233,3 +235,16 @@ async def test_node_info_has_the_base_fee_gas_limit_and_order_of_the_next_block(
     info = await dev.ask("anvil_nodeInfo")
     assert (info["environment"]["baseFee"], info["environment"]["gasLimit"]) == (hex(99), hex(10**7))
     assert info["transactionOrder"] == "fifo"
+
+
+@pytest.mark.parametrize("method", ["evm_revert", "anvil_reset"])
+async def test_a_snapshot_is_deleted_only_once(dev: Any, method: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise each return takes longer than the one before, all through a test suite."""
+    deleted, delete = [], Batch.delete
+    monkeypatch.setattr(Batch, "delete", lambda batch, key: deleted.append(key) or delete(batch, key))
+    marks = [await dev.ask("evm_snapshot") for _ in range(5)]
+    for mark in reversed(marks):
+        await dev.ask(method, *([mark] if method == "evm_revert" else []))
+    snapshots = [key for key in deleted if key.startswith(schema.SNAPSHOT)]
+    assert len(snapshots) == len(set(snapshots)) >= len(marks)
+    assert [await dev.ask("evm_revert", mark) for mark in marks] == [False] * len(marks)
