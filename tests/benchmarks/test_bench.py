@@ -67,6 +67,7 @@ def test_a_comparison_stops_if_a_load_has_failed(monkeypatch: pytest.MonkeyPatch
 
 
 def test_a_comparison_reads_the_time_of_an_import_on_both_machines(monkeypatch: pytest.MonkeyPatch) -> None:
+    pytest.importorskip("llvmlite")
     monkeypatch.syspath_prepend(SCRIPTS)
     own_benchmark = runpy.run_path(str(SCRIPTS / "bench_compare"))["own_benchmark"]
     found = own_benchmark(Path(sys.prefix), SCRIPTS.parent, "import", blocks=2)

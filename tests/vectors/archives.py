@@ -14,7 +14,7 @@ from evmesh.network.vectors.fields import parse_json
 from evmesh.network.vectors.files import read_all
 from evmesh.network.vectors.running import Kind, Options, Totals, run_files
 from evmesh.network.vectors.verdicts import Verdict
-from evmesh.node.evm.native import choice
+from evmesh.node.evm.native import choice, llvm
 
 DRAFT = "for_amsterdam"
 """What the archives of older forks say of Amsterdam is an early draft; test_amsterdam.py has the final one."""
@@ -55,6 +55,8 @@ def run_archive(
     forks: frozenset[str] = frozenset(),
 ) -> tuple[Totals, list[Verdict]]:
     """The counts and the failures of an archive's wanted files, on one of the machines; ``forks``: only under these."""
+    if evm is choice.Evm.NATIVE and not llvm.is_installed():
+        pytest.skip("no llvmlite here")
     totals = Totals()
     failures: list[Verdict] = []
     jobs = int(os.environ.get("EVMESH_VECTOR_JOBS", "1"))

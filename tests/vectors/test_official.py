@@ -7,7 +7,6 @@ import os
 import pytest
 
 from evmesh.network.vectors.running import Kind
-from evmesh.node.evm.native import llvm
 from evmesh.node.evm.native.choice import Evm
 from tests.vectors.archives import DRAFT, one_in, run_archive
 
@@ -32,8 +31,6 @@ pytestmark = [pytest.mark.vectors, pytest.mark.timeout(3600)]
 def _run(
     archive: str, kind: Kind, every: int, evm: Evm, share: int = 0, shares: int = 1, skipped: tuple[str, ...] = ()
 ) -> None:
-    if evm is Evm.NATIVE and not llvm.is_installed():
-        pytest.skip("no llvmlite here")
     chosen = one_in(every, share, shares)
 
     def wanted(path: str) -> bool:

@@ -123,7 +123,7 @@ class Talker:
 def watched(make_run):
     """(run directory, watch, n0, n1)."""
     run = make_run()
-    sleeper = subprocess.Popen([sys.executable, "-c", "import time; time.sleep(100)"])
+    sleeper = subprocess.Popen([sys.executable, "-c", "input()"], stdin=subprocess.PIPE)  # lives as long as the test
     talkers = []
     for node in run.network().nodes:
         record_of(sleeper.pid, node.http_port, node.p2p_port).write(run.process_file(node.name))
@@ -135,7 +135,7 @@ def watched(make_run):
         talker.server.shutdown()
         talker.server.server_close()
     sleeper.kill()
-    sleeper.wait()
+    sleeper.communicate()
 
 
 def broken(watch, invariant, looks=1):

@@ -350,6 +350,7 @@ def test_beyond_an_area_there_is_nothing(monkeypatch: pytest.MonkeyPatch) -> Non
         given = text.format(size=size, alignment=alignment, at=at)
         done = subprocess.run([sys.executable, "-c", given], capture_output=True, check=False)
         assert done.returncode in codes, (size, alignment, at, done.stderr[-300:])
+    pytest.importorskip("llvmlite")
     guarded = NativeMachine(object_file.load())
     assert run_on(guarded, NESTED, others={OTHER: WRITING}) == run_on(Interpreter(), NESTED, others={OTHER: WRITING})
 
