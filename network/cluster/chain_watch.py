@@ -19,6 +19,7 @@ from evmesh.network.client import NodeClient, NodeUnreachable, RpcError, ask_all
 from evmesh.network.cluster.fault_board import Board, read_board
 from evmesh.network.cluster.held_back import reason_for_no_block
 from evmesh.network.cluster.observer import clients_of, ms_until_free_slot
+from evmesh.network.cluster.process import alive_of
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.cluster.supply_check import check_supply, worth_checking
 from evmesh.network.failures import Failure
@@ -141,12 +142,8 @@ class ChainWatch:
         self.looks += 1
         board = read_board(self._run.path)
         self._heed(board)
-        records = self._run.running()
-        asked = [
-            client
-            for name, client in self._clients.items()
-            if name in records and name not in self._liars and not records[name].paused
-        ]
+        awake = alive_of(self._run.records(), paused_too=False)
+        asked = [client for name, client in self._clients.items() if name in awake and name not in self._liars]
         answers = ask_all(asked, _ask)
         answering = [answer for answer in answers if isinstance(answer, _Answer)]
         self._by_decisions = any(answer.waiting is not None for answer in answering)

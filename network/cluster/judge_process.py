@@ -27,7 +27,7 @@ from evmesh.network.cluster.companion import (
 )
 from evmesh.network.cluster.fault_board import read_board
 from evmesh.network.cluster.node_flaws import flaws_of
-from evmesh.network.cluster.process import write_json
+from evmesh.network.cluster.process import alive_of, write_json
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import EXIT_DISAGREEMENT, Failure
 from evmesh.network.invariants import Invariant, InvariantViolated
@@ -102,16 +102,16 @@ def watch(run: RunDirectory) -> int:
                 if failure.message != complained:
                     complained = failure.message
                     say(f"cannot judge: {failure.message}", sys.stderr)
-            running = run.running()
+            awake = alive_of(run.records(), paused_too=False)
             if progress is not None:
                 blocks = max(PROGRESS_BLOCKS, PROGRESS_EPOCHS * judge.slots_per_epoch)
                 progress.bound_seconds = PROGRESS_SECONDS + blocks * network.block_time_ms / 1000
                 # nodes that lost their disk do not vote for a while, so the network may stop
-                whole = len(running) == len(network.nodes) and not read_board(run.path).faults and not flaws_of(run)
-                whole = whole and not judge.idle and not any(record.paused for record in running.values())
+                whole = len(awake) == len(network.nodes) and not read_board(run.path).faults and not flaws_of(run)
+                whole = whole and not judge.idle
                 before, looked_at = looked_at, time.monotonic()
                 progress.note(looked_at, whole and looked_at - before < AWAY_SECONDS, judge.finalized, judge.behind)
-            if running:
+            if awake or run.running():
                 last_seen = time.monotonic()
                 _keep_companions(run)
             elif time.monotonic() - last_seen > IDLE_SECONDS:

@@ -13,7 +13,7 @@ import os
 import signal
 import subprocess
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import asdict
 from pathlib import Path
 from typing import Any, Final
@@ -49,7 +49,7 @@ class ProcessRecord:
     @property
     def paused(self) -> bool:
         """Whether it is paused (SIGSTOP)."""
-        return self.alive and processes.is_paused(self.pid)
+        return processes.living([self.pid]).get(self.pid) == processes.Living(self.start_time, paused=True)
 
     def write(self, path: Path) -> None:
         """Write ``process.json`` atomically. The file stores its own path, so that ``read`` recognizes a copy."""
@@ -80,6 +80,18 @@ def _is_copy(path: Path, text: str, original: Path) -> bool:
         return path != original and not path.parent.samefile(original.parent) and original.read_text("utf-8") == text
     except OSError:
         return False
+
+
+def alive_of(records: Mapping[str, ProcessRecord], paused_too: bool = True) -> dict[str, ProcessRecord]:
+    """The records whose processes still run. On macOS this is quicker than asking each record."""
+    living = processes.living([record.pid for record in records.values()])
+    return {
+        name: record
+        for name, record in records.items()
+        if (found := living.get(record.pid))
+        and found.start_mark == record.start_time
+        and (paused_too or not found.paused)
+    }
 
 
 def record_of(pid: int, http_port: int, p2p_port: int) -> ProcessRecord:

@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from evmesh.network.client import NodeClient, NodeUnreachable
-from evmesh.network.cluster.process import ProcessRecord, tail
+from evmesh.network.cluster.process import ProcessRecord, alive_of, tail
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.cluster.start_limit import StartLimit
 from evmesh.network.failures import EXIT_BUSY, Busy, Failure, TimedOut
@@ -20,6 +20,8 @@ EXIT_SECONDS: Final = 1.0
 """How long to wait for the exit code of a node that has ended, because only ``watch`` may know it."""
 _LOG_START_FILE: Final = ".log-start"
 _POLL_SECONDS: Final = 0.01
+_ALIVE_SECONDS: Final = 0.25
+"""Time between two checks whether starting nodes still run. On macOS a check takes processor time away from them."""
 
 
 @frozen
@@ -96,19 +98,18 @@ def wait_ready(
     limit = StartLimit(seconds)
     ready: dict[str, ReadyLine] = {}
     ended: dict[str, float] = {}
+    looked = 0.0
     while True:
         watch()
-        for node, record in records.items():
-            if node in ready:
-                continue
-            line = read_ready(run, node)
-            if line is not None:
-                ready[node] = line
-            elif not record.alive and time.monotonic() > ended.setdefault(node, time.monotonic() + EXIT_SECONDS):
-                raise startup_failure(run, node, "stopped while it was starting")
+        ready |= {node: line for node in records if node not in ready and (line := read_ready(run, node)) is not None}
         if len(ready) == len(records):
             return ready
         missing = [node for node in records if node not in ready]
+        if limit.waited > looked + _ALIVE_SECONDS:
+            looked, alive = limit.waited, alive_of(records)
+            for node in missing:
+                if node not in alive and looked > ended.setdefault(node, looked) + EXIT_SECONDS:
+                    raise startup_failure(run, node, "stopped while it was starting")
         if limit.passed([records[node].pid for node in missing]):
             log = run.log_file(missing[0])
             lines = _log_tail(run, missing[0])

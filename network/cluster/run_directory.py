@@ -46,7 +46,7 @@ from typing import Any, Final
 
 from evmesh.network.accounts import ACCOUNT_PATH
 from evmesh.network.cluster import node_file, ports
-from evmesh.network.cluster.process import ProcessRecord, locked, write_json
+from evmesh.network.cluster.process import ProcessRecord, alive_of, locked, write_json
 from evmesh.network.failures import BadInput, Busy, Failure
 from evmesh.network.faults.kinds import BUG_FILE
 from evmesh.network.interrupts import BeforeTermination
@@ -259,7 +259,7 @@ class RunDirectory:
 
     def running(self) -> dict[str, ProcessRecord]:
         """The running processes by node."""
-        return {node: record for node, record in self.records().items() if record.alive}
+        return alive_of(self.records())
 
     def records(self) -> dict[str, ProcessRecord]:
         """The last process of each node, whether it runs or not. Leaves out nodes that never started.

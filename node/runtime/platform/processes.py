@@ -7,9 +7,9 @@ import os
 import signal
 import subprocess
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from evmesh.node.runtime.platform import system
 
@@ -25,27 +25,42 @@ _C_WORDS: Final = {"LC_ALL": "C", "TZ": "UTC"}
 _NAME_BYTES: Final = 15
 
 
+class Living(NamedTuple):
+    """A process that has not ended."""
+
+    start_mark: str
+    """Its start time, only for comparison."""
+    paused: bool
+    """Whether SIGSTOP has stopped it."""
+
+
+def living(pids: Collection[int]) -> dict[int, Living]:
+    """Those of these processes that exist and are no zombies.
+
+    Ask for all of them at once: without /proc each call starts ``ps``, which takes milliseconds.
+    """
+    if system.HAS_PROC:
+        found = {pid: [fields[0], fields[19]] for pid in pids if (fields := _stat(pid))}
+    else:
+        found = _ps(pids, "stat", "lstart")
+    return {pid: Living(started, state[0] == "T") for pid, (state, started) in found.items() if state[0] not in "ZX"}
+
+
 def start_mark(pid: int) -> str | None:
     """The start time of a process, only for comparison. None if there is no such process, or if it is a zombie."""
-    if system.HAS_PROC:
-        fields = _stat(pid)
-        return None if fields is None or fields[0] in ("Z", "X") else fields[19]
-    state, _, started = _ps(pid, "stat", "lstart").partition(" ")
-    return started.strip() if started and not state.startswith("Z") else None
+    found = living([pid]).get(pid)
+    return None if found is None else found.start_mark
 
 
 def is_paused(pid: int) -> bool:
     """Whether SIGSTOP has stopped the process."""
-    if system.HAS_PROC:
-        fields = _stat(pid)
-        return fields is not None and fields[0] == "T"
-    return _ps(pid, "stat").startswith("T")
+    return any(found.paused for found in living([pid]).values())
 
 
 def processor_seconds(pid: int) -> float:
     """The processor time of a process in seconds; 0 if it is unknown."""
     if not system.HAS_PROC:
-        return seconds_of(_ps(pid, "time"))
+        return seconds_of(*_ps([pid], "time").get(pid, [""]))
     fields = _stat(pid)
     return 0.0 if fields is None else (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
@@ -71,12 +86,28 @@ def _stat(pid: int | str) -> list[str] | None:
     return text[text.rindex(b")") + 2 :].decode().split()  # the command can contain spaces and brackets
 
 
-def _ps(pid: int, *columns: str) -> str:
-    """The columns that ``ps`` prints for a process; empty if there is none. Raises OSError if there is no ``ps``."""
+def _ps(pids: Collection[int], *columns: str) -> dict[int, list[str]]:
+    """The columns that ``ps`` prints for each process; only the last may have spaces. Raises OSError without ``ps``."""
+    # On macOS one pid above 99,999, as from a network that was made on Linux, makes ps refuse all of them.
+    asked = ",".join(str(pid) for pid in pids if _exists(pid))
+    if not asked:
+        return {}
     # one option for each column: ps reads everything after the first = as the title of that column
-    command = ["ps", *(word for column in columns for word in ("-o", f"{column}=")), "-p", str(pid)]
+    command = ["ps", *(word for column in ("pid", *columns) for word in ("-o", f"{column}=")), "-p", asked]
     done = subprocess.run(command, capture_output=True, text=True, check=False, env={**os.environ, **_C_WORDS})
-    return done.stdout.strip() if done.returncode == 0 else ""
+    rows = [line.strip().split(maxsplit=len(columns)) for line in done.stdout.splitlines()]
+    return {int(row[0]): row[1:] for row in rows if len(row) > len(columns)}
+
+
+def _exists(pid: int) -> bool:
+    """Whether a process or a zombie has this pid."""
+    try:
+        os.kill(pid, 0)  # this sends no signal
+    except PermissionError:
+        pass  # another user's
+    except (ProcessLookupError, OverflowError):
+        return False
+    return pid > 0
 
 
 def send_signal(pid: int, number: signal.Signals, is_right: Callable[[], bool]) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import signal
 import subprocess
@@ -64,6 +65,25 @@ def test_signals_reach_the_right_process_alone(sleeper: subprocess.Popen[bytes])
     while processes.start_mark(sleeper.pid):  # then a zombie, which counts as none
         time.sleep(0.01)
     assert sleeper.returncode is None
+
+
+def test_one_look_tells_of_many_processes(sleeper: subprocess.Popen[bytes], monkeypatch: pytest.MonkeyPatch) -> None:
+    sleeper.send_signal(signal.SIGSTOP)
+    wait_paused(sleeper.pid, True)
+    wanted = {pid: (processes.start_mark(pid), pid == sleeper.pid) for pid in (os.getpid(), sleeper.pid)}
+    commands, run = [], subprocess.run
+    monkeypatch.setattr(subprocess, "run", lambda words, **options: commands.append(words) or run(words, **options))
+    assert processes.living([NOBODY, 0, -1, 2**70, *wanted]) == wanted
+    assert processes.living([NOBODY]) == {}
+    assert [words[-1] for words in commands] == ([] if system.HAS_PROC else [",".join(map(str, wanted))])
+
+
+def test_a_mark_of_ps_is_the_text_that_earlier_versions_stored(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise an upgrade would lose the networks that run. Days below 10 have two spaces before them."""
+    printed = subprocess.CompletedProcess([], 0, f" {os.getpid()} Ss+  Sun Jan  3 08:25:10 2027    \n")
+    monkeypatch.setattr(system, "HAS_PROC", False)
+    monkeypatch.setattr(subprocess, "run", lambda *words, **options: printed)
+    assert processes.start_mark(os.getpid()) == "Sun Jan  3 08:25:10 2027"
 
 
 def test_the_age_of_this_process() -> None:
