@@ -83,7 +83,7 @@ def _is_copy(path: Path, text: str, original: Path) -> bool:
 
 
 def alive_of(records: Mapping[str, ProcessRecord], paused_too: bool = True) -> dict[str, ProcessRecord]:
-    """The records whose processes still run. On macOS this is quicker than asking each record."""
+    """The records whose processes still run. On macOS this is quicker than ``alive`` of each record."""
     living = processes.living([record.pid for record in records.values()])
     return {
         name: record

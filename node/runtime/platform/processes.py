@@ -89,7 +89,7 @@ def _stat(pid: int | str) -> list[str] | None:
 def _ps(pids: Collection[int], *columns: str) -> dict[int, list[str]]:
     """The columns that ``ps`` prints for each process; only the last may have spaces. Raises OSError without ``ps``."""
     # On macOS one pid above 99,999, as from a network that was made on Linux, makes ps refuse all of them.
-    asked = ",".join(str(pid) for pid in pids if _exists(pid))
+    asked = ",".join(str(pid) for pid in pids if pid > 0 and _exists(pid))
     if not asked:
         return {}
     # one option for each column: ps reads everything after the first = as the title of that column
@@ -107,7 +107,7 @@ def _exists(pid: int) -> bool:
         pass  # another user's
     except (ProcessLookupError, OverflowError):
         return False
-    return pid > 0
+    return True
 
 
 def send_signal(pid: int, number: signal.Signals, is_right: Callable[[], bool]) -> bool:

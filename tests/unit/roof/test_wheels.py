@@ -27,6 +27,7 @@ PLATFORMS = {
     "Alpine x86-64": "x86_64-unknown-linux-musl",
     "Alpine aarch64": "aarch64-unknown-linux-musl",
 }
+OLDEST_MACOS = "12.0"
 NOT_ON_ALPINE = "llvmlite"
 """What evmesh does without there, when somebody installs the others by hand."""
 OPTIONS = {"index-url": "--default-index", "extra-index-url": "--index", "find-links": "--find-links"}
@@ -62,7 +63,8 @@ def resolve(requirements: str, python: str, platform: str, *options: str) -> sub
     command = [sys.executable, "-m", "uv", "pip", "compile", "-", "--quiet", *options]
     command += ["--index-strategy=unsafe-best-match", f"--python={sys.executable}", *index_options()]
     command += [f"--python-version={python}", f"--python-platform={platform}"]
-    done = subprocess.run(command, input=requirements, capture_output=True, text=True, cwd=os.sep)
+    settings = os.environ | {"MACOSX_DEPLOYMENT_TARGET": OLDEST_MACOS}
+    done = subprocess.run(command, input=requirements, capture_output=True, text=True, cwd=os.sep, env=settings)
     if done.returncode == NO_ANSWER:
         pytest.skip(f"no package index: {done.stderr.splitlines()[0]}")
     return done
