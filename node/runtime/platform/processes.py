@@ -35,7 +35,7 @@ class Living(NamedTuple):
 
 
 def living(pids: Collection[int]) -> dict[int, Living]:
-    """Those of these processes that exist and are no zombies.
+    """The processes with these pids that have not ended. A zombie has ended.
 
     Ask for all of them at once: without /proc each call starts ``ps``, which takes milliseconds.
     """
@@ -88,7 +88,7 @@ def _stat(pid: int | str) -> list[str] | None:
 
 def _ps(pids: Collection[int], *columns: str) -> dict[int, list[str]]:
     """The columns that ``ps`` prints for each process; only the last may have spaces. Raises OSError without ``ps``."""
-    # On macOS one pid above 99,999, as from a network that was made on Linux, makes ps refuse all of them.
+    # pids without a process need no ps, and one that is out of range can make ps refuse the whole list
     asked = ",".join(str(pid) for pid in pids if pid > 0 and _exists(pid))
     if not asked:
         return {}
