@@ -7,7 +7,7 @@ import random
 import socket
 import time
 from collections.abc import Collection, Sequence
-from itertools import chain, islice
+from itertools import chain, islice, takewhile
 from pathlib import Path
 from typing import Final
 
@@ -20,6 +20,7 @@ DYNAMIC_RANGE: Final = range(12_000, 30_000)
 """Below the ports that systems use for outgoing connections, and below evmesh's default ports."""
 LETTING_GO_SECONDS: Final = 3.0
 _CONNECT_SECONDS: Final = 0.1
+_COMMAND_CHARACTERS: Final = 120
 _CHANCE: Final = random.SystemRandom()
 """Not the global generator, because test tools give it the same seed in all of their processes."""
 
@@ -93,7 +94,13 @@ def holder_of(port: int) -> Holder | None:
     if found.name.startswith("evmesh ") and found.errors:  # a forked node has its own name, but the server's command
         network = Path(found.errors).parent.parent.name  # its log is in its network's folder
         return Holder(found.pid, f"{found.name.removeprefix('evmesh ')} of evmesh network {network}")
-    return Holder(found.pid, found.command[:120] or found.name or "unknown")
+    return Holder(found.pid, _without_options(found.command) or found.name or "unknown")
+
+
+def _without_options(command: str) -> str:
+    """The command up to its first option or URL, because these can have secrets, such as anvil's --fork-url."""
+    words = " ".join(takewhile(lambda word: not word.startswith("-") and "://" not in word, command.split()))
+    return words if len(words) <= _COMMAND_CHARACTERS else "…" + words[-_COMMAND_CHARACTERS:]
 
 
 def pick_free(host: str, count: int, taken: Collection[int] = ()) -> list[int]:

@@ -1,6 +1,9 @@
 """Free ports: networks that start at the same time never choose the same one."""
 
+import shutil
 import socket
+import subprocess
+import sys
 from dataclasses import replace
 
 import pytest
@@ -10,7 +13,7 @@ from evmesh.network.failures import Busy
 from evmesh.network.manifest import Manifest
 from evmesh.network.manifest_values import NODES_MAX
 from evmesh.network.provision import choose_places
-from evmesh.node.runtime.platform import port_holder
+from evmesh.node.runtime.platform import port_holder, system
 
 HOST = "127.0.0.1"
 
@@ -77,3 +80,22 @@ def test_a_start_does_not_check_ports_that_another_has_claimed(monkeypatch):
     assert places["n0"].p2p_port != claimed
     assert "using free ports" in note
     assert claimed not in checked
+
+
+@pytest.mark.skipif(not (system.HAS_PROC or shutil.which("lsof")), reason="needs /proc or lsof")
+@pytest.mark.parametrize(
+    "secret", [("--fork-url", "https://rpc.test/SECRET"), ("-m", "SECRET words"), ("wss://rpc.test/SECRET", "SECRET")]
+)
+def test_the_user_of_a_port_is_shown_without_its_options_and_urls(tmp_path, secret):
+    (tmp_path / "hardhat").write_text(
+        "import socket, sys\n"
+        "server = socket.create_server(('127.0.0.1', 0))\n"
+        "print(server.getsockname()[1], flush=True)\n"
+        "sys.stdin.read()\n"
+    )
+    command = [sys.executable, "hardhat", "node", *secret]
+    with subprocess.Popen(command, cwd=tmp_path, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:
+        holder = ports.holder_of(int(server.stdout.readline()))
+    assert holder.pid == server.pid
+    assert "SECRET" not in str(holder)
+    assert str(holder).endswith(" hardhat node)")
