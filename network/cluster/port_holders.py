@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 
 from evmesh.network.cluster import links, ports, run_directory
-from evmesh.network.cluster.ports import Holder
 from evmesh.network.cluster.run_directory import RunDirectory
 from evmesh.network.failures import Busy
 
@@ -27,29 +26,23 @@ def _ports_of(run: RunDirectory) -> set[int]:
 
 def refusal(host: str, busy: Iterable[int], hint: str) -> Busy:
     """An error that lists all ports in use, each with its user. ``hint`` follows the advice to stop a network."""
-    holders: dict[int, Holder | None] = {port: ports.holder_of(port) for port in busy}
-    networks = {port: network_at(port) for port in holders}
+    networks = {port: network_at(port) for port in busy}
+    first = next(iter(networks))
+    first_holder = ports.holder_of(first)
     by_owner: dict[str, list[int]] = {}
-    for port, holder in holders.items():
-        name = networks[port]
-        owner = f"network {name}" if name else str(holder) if holder else ""
-        by_owner.setdefault(owner, []).append(port)
+    for port, name in networks.items():
+        owner = f"network {name}" if name else first_holder if port == first else ports.holder_of(port)
+        by_owner.setdefault(str(owner or ""), []).append(port)
     ours = dict.fromkeys(name for name in networks.values() if name)
     stop = " and ".join(f"evmesh down {name}" for name in ours) or "stop what uses them"
-    first = next(iter(holders))
     return Busy(
         "; ".join(_sentence(host, own, owner) for owner, own in by_owner.items()),
         f"{stop}, or {hint}",
         port=first,
-        ports=list(holders),
+        ports=list(networks),
         network=next(iter(ours), None),
-        holder_pid=_pid(holders, first),
+        holder_pid=first_holder.pid if first_holder else None,
     )
-
-
-def _pid(holders: Mapping[int, Holder | None], port: int) -> int | None:
-    holder = holders[port]
-    return holder.pid if holder else None
 
 
 def _sentence(host: str, busy: list[int], owner: str) -> str:

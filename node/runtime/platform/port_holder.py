@@ -1,16 +1,18 @@
-"""Finds the process that listens on a port, from /proc. Without root it finds only the user's own processes."""
+"""Finds the process that listens on a port, from /proc or ``lsof``. Without root only among the user's processes."""
 
 from __future__ import annotations
 
 import contextlib
 import os
+import subprocess
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from evmesh.node.runtime.platform import system
+from evmesh.node.runtime.platform import processes, system
 
 PORTS_CAN_BE_SHARED: Final = not system.IS_LINUX
 """Whether one program can listen on 127.0.0.1 and another on 0.0.0.0 with the same port, as macOS allows."""
+_LSOF_SECONDS: Final = 5
 
 
 class Listener(NamedTuple):
@@ -25,8 +27,21 @@ class Listener(NamedTuple):
 
 def listener_at(port: int) -> Listener | None:
     """The process that listens on a TCP port, or None if there is none or the system does not tell."""
-    if not system.HAS_PROC:
+    return _from_proc(port) if system.HAS_PROC else _from_lsof(port)
+
+
+def _from_lsof(port: int) -> Listener | None:
+    # -b: no calls that hang on a network file system; -w: no warnings; -n, -P: no lookups of names; -t: only pids
+    command = ["lsof", "-b", "-w", "-n", "-P", "-t", f"-iTCP:{port}", "-sTCP:LISTEN"]
+    try:
+        pids = subprocess.run(command, capture_output=True, timeout=_LSOF_SECONDS, check=True).stdout.split()
+        pid = min(map(int, pids))
+        return Listener(pid, command=processes.command_of(pid))
+    except (OSError, ValueError, subprocess.SubprocessError):
         return None
+
+
+def _from_proc(port: int) -> Listener | None:
     inodes = {inode for name in ("tcp", "tcp6") for inode in _listening_inodes(Path("/proc/net") / name, port)}
     if not inodes:
         return None

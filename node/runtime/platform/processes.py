@@ -87,6 +87,11 @@ def processor_seconds(pid: int) -> float:
     return 0.0 if fields is None else (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
+def command_of(pid: int) -> str:
+    """The program and the arguments of a process, from ``ps``; empty if there is no such process."""
+    return _ps([pid], "command").get(pid, [""])[0]
+
+
 def seconds_of(text: str) -> float:
     """Convert a time from ps (``1-02:03:04`` or ``3:04.56``) to seconds; 0 for other text."""
     days, _, clock = text.strip().rpartition("-")

@@ -205,7 +205,7 @@ def test_a_busy_port_names_the_holder_and_the_flag():
     assert caught.value.exit_code == 5
     assert str(port) in caught.value.message
     assert "--port" in caught.value.hint
-    if ports.holder_of.__doc__ and caught.value.facts["holder_pid"] is not None:  # where /proc can tell
+    if caught.value.facts["holder_pid"] is not None:  # where /proc or lsof can tell
         assert "pytest" in caught.value.message or "python" in caught.value.message
 
 
