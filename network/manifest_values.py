@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from evmesh.network.accounts import parse_address, path_of, words_of
 from evmesh.network.amounts import parse_ether
-from evmesh.network.cluster.run_directory import check_name
+from evmesh.network.cluster.network_names import check_name
 from evmesh.network.failures import BadInput, nearest
 from evmesh.network.fork_source import read_header, read_url
 from evmesh.node.config import POOL_ORDERS, SYNC_MODES, client_url_problem

@@ -18,7 +18,7 @@ from typing import Any, Final
 from evmesh.network import genesis
 from evmesh.network.accounts import VALIDATOR_PATH, Account, checksum_address, derive_accounts, seed_of
 from evmesh.network.amounts import format_ether
-from evmesh.network.cluster import leftovers, links, port_holders, ports, run_directory
+from evmesh.network.cluster import leftovers, links, network_names, port_holders, ports, run_directory
 from evmesh.network.cluster.process import write_json, write_secret
 from evmesh.network.cluster.run_directory import (
     DEV_KEYS_FILE,
@@ -295,7 +295,7 @@ def begin(
     ``home`` replaces the default folder.
     """
     if clean and manifest.name:
-        existing = RunDirectory((home or run_directory.state_home()) / manifest.name)
+        existing = RunDirectory((home or network_names.state_home()) / manifest.name)
         if existing.path.exists():
             leftovers.clear(existing)
             existing.remove()

@@ -27,7 +27,7 @@ from pathlib import Path
 from typing import IO, Any, Final
 
 from evmesh.network import archives
-from evmesh.network.cluster import companion, node_disk, node_file, run_directory, standstill
+from evmesh.network.cluster import companion, network_names, node_disk, node_file, run_directory, standstill
 from evmesh.network.cluster.fault_board import change_board, read_board
 from evmesh.network.cluster.process import locked
 from evmesh.network.cluster.run_directory import REMOTE_FOLDER, NetworkFile, RunDirectory
@@ -218,7 +218,7 @@ def load(source: Path, name: str | None, port: int | None, p2p_port: int | None)
         except archives.DAMAGE:  # leave these to _opened, although BadGzipFile is an OSError
             raise
         except OSError as error:
-            hint = f"check the free space and the permissions of {run_directory.state_home()}"
+            hint = f"check the free space and the permissions of {network_names.state_home()}"
             raise Failure(f"cannot unpack {source}: {system_error_in_words(error)}", hint) from None
     return run
 
@@ -322,7 +322,7 @@ def _remember_liars(run: RunDirectory, named: object) -> None:
 def _free_name(wanted: str) -> str:
     """The snapshot's name if it is free, else a similar one."""
     taken = {run.name for run in run_directory.all_runs()}
-    run_directory.check_name(wanted)
+    network_names.check_name(wanted)
     if wanted not in taken:
         return wanted
     return next(name for number in range(2, 10_000) if (name := f"{wanted}-{number}") not in taken)

@@ -17,7 +17,7 @@ import click
 from evmesh.network.cli.group import evmesh, json_option
 from evmesh.network.cli.output import Output
 from evmesh.network.cli.setting_options import setting_options
-from evmesh.network.cluster import port_holders, ports, run_directory
+from evmesh.network.cluster import network_names, port_holders, ports, run_directory
 from evmesh.network.failures import BadInput, Failure, system_error_in_words
 from evmesh.network.manifest import GENESIS_FILE, Manifest
 from evmesh.node.evm.native import choice, elf, object_file
@@ -137,7 +137,7 @@ def _existing(path: Path) -> Path:
 
 
 def _state_folder() -> tuple[bool, str]:
-    home = run_directory.state_home()
+    home = network_names.state_home()
     if kind := remote_file_system(_existing(home)):
         return False, f"{home} is on {kind}, which can damage databases; set XDG_STATE_HOME to a folder on a local disk"
     if not os.access(_existing(home), os.W_OK):
@@ -146,7 +146,7 @@ def _state_folder() -> tuple[bool, str]:
 
 
 def _disk() -> tuple[bool, str]:
-    free = shutil.disk_usage(_existing(run_directory.state_home())).free
+    free = shutil.disk_usage(_existing(network_names.state_home())).free
     return free >= _DISK_BYTES_MIN, f"{free // 2**20} MiB free"
 
 

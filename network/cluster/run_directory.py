@@ -36,7 +36,6 @@ import contextlib
 import errno
 import json
 import os
-import random
 import re
 import shutil
 from collections.abc import Iterable, Iterator
@@ -46,12 +45,12 @@ from typing import Any, Final
 
 from evmesh.network.accounts import ACCOUNT_PATH
 from evmesh.network.cluster import node_file, ports
+from evmesh.network.cluster.network_names import LATEST, check_name, new_name, state_home
 from evmesh.network.cluster.process import ProcessRecord, alive_of, locked, write_json
 from evmesh.network.failures import BadInput, Busy, Failure
 from evmesh.network.faults.kinds import BUG_FILE
 from evmesh.network.interrupts import BeforeTermination
 from evmesh.node.primitives.frozen import frozen
-from evmesh.node.runtime.platform.cache_folder import base_folder
 from evmesh.node.storage.lmdb_locks import release_locks
 
 FORMAT: Final = 1
@@ -60,19 +59,6 @@ REMOTE_FOLDER: Final = "remote"
 DEV_KEYS_FILE: Final = "dev.keys"
 PAGE_HOST: Final = "127.0.0.1"
 """The page can cause faults, so it only listens on this machine, even if the nodes listen elsewhere."""
-
-_ADJECTIVES: Final = (
-    "able amber bold brave bright brisk calm clever cosy daring eager fair fleet fond frank gentle glad golden "
-    "happy hardy honest humble jolly keen kind lively loyal lucky mellow merry mild neat nimble noble patient "
-    "plucky polite proud quick quiet rapid ready rosy shiny silent smart snug spry steady sunny swift tidy "
-    "tender true trusty vivid warm wise witty zesty"
-)
-_ANIMALS: Final = (
-    "badger beaver bison crane deer dolphin duck eagle falcon ferret finch fox gecko hare hawk heron horse ibis "
-    "jay koala lark lemur llama lynx marten mole moose newt orca otter owl panda perch puffin quail rabbit raven "
-    "robin salmon seal shrew sloth sparrow squid stork swan tapir tern tiger toad trout turtle viper vole walrus "
-    "whale wolf wren yak zebra"
-)
 
 
 @frozen
@@ -369,11 +355,6 @@ def moved_config(text: str, http_port: int, p2p_port: int, bootnodes: Iterable[s
     return node_file.with_value(text, "bootnodes", f"[\n{listed}]")
 
 
-def state_home() -> Path:
-    """The folder of all run directories (XDG Base Directory Specification)."""
-    return base_folder("XDG_STATE_HOME", ".local/state") / "evmesh"
-
-
 def all_runs() -> list[RunDirectory]:
     """All networks on disk, sorted by name."""
     try:
@@ -386,23 +367,6 @@ def all_runs() -> list[RunDirectory]:
 def _is_network(folder: Path) -> bool:
     """Whether the folder holds a network. False if this user may not enter it, as after ``sudo evmesh up``."""
     return os.path.isfile(folder / "network.json")  # Path.is_file would raise
-
-
-def check_name(name: str) -> str:
-    """Check that a name can be a folder name. Raises BadInput."""
-    plain = name.replace("-", "").replace("_", "").replace(".", "")
-    if not (plain.isascii() and plain.isalnum()) or name[0] in ".-" or len(name) > 64 or name == "latest":
-        raise BadInput(f"{name!r} is not a valid network name", "use letters, digits, - and _, for example brave-otter")
-    return name
-
-
-def new_name(home: Path | None = None) -> str:
-    """A random name that is free, in ``home`` if given."""
-    chance = random.SystemRandom()  # not the global generator, whose seed may be the same in several processes
-    name = f"{chance.choice(_ADJECTIVES.split())}-{chance.choice(_ANIMALS.split())}"
-    while os.path.lexists((home or state_home()) / name):
-        name = "-".join((*name.split("-")[:2], str(chance.randrange(10_000))))
-    return name
 
 
 def create(name: str, home: Path | None = None) -> RunDirectory:
@@ -446,7 +410,7 @@ def creating(name: str | None, home: Path | None = None) -> Iterator[RunDirector
 
 def mark_latest(run: RunDirectory) -> None:
     """Change ``latest`` to this network, atomically."""
-    link = state_home() / "latest"
+    link = state_home() / LATEST
     temporary = state_home() / f".latest.{os.getpid()}"
     with contextlib.suppress(FileNotFoundError):
         temporary.unlink()
@@ -456,7 +420,7 @@ def mark_latest(run: RunDirectory) -> None:
 
 def latest() -> RunDirectory | None:
     """The network of ``latest``."""
-    path = state_home() / "latest"
+    path = state_home() / LATEST
     try:
         target = state_home() / os.readlink(path)
     except OSError:

@@ -12,8 +12,8 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Final
 
+from evmesh.network.cluster.network_names import state_home
 from evmesh.network.cluster.process import POLL_SECONDS
-from evmesh.network.cluster.run_directory import state_home
 from evmesh.network.patience import patient
 
 QUIET_SECONDS: Final = 3.0

@@ -12,7 +12,7 @@ import subprocess
 import time
 from dataclasses import dataclass, field
 
-from evmesh.network.cluster import ports, run_directory
+from evmesh.network.cluster import network_names, ports
 from evmesh.network.patience import patient
 
 ELISION = ("…", "⋮")
@@ -25,13 +25,13 @@ LOOKING_SECONDS = 60
 FENCE = re.compile(r"^```(\w*)\n(.*?)^```$", re.M | re.S)
 FILE_NAME = re.compile(r"# ([\w.-]+\.\w+)\n")
 
-_ADJECTIVES, _ANIMALS = (words.replace(" ", "|") for words in (run_directory._ADJECTIVES, run_directory._ANIMALS))
+_ADJECTIVES, _ANIMALS = (words.replace(" ", "|") for words in (network_names._ADJECTIVES, network_names._ANIMALS))
 _NODES = r"\bn\d+\b(?:(?:, ?| and |\|)n\d+\b)*"
 _SHAPES = (
     (r"0x[0-9a-fA-F]+(?:…[0-9a-fA-F]*)?", "HASH"),
     (r"\b[0-9a-f]{32}\b", "DIGEST"),
     (
-        rf"\b(?:{run_directory._ADJECTIVES.replace(' ', '|')})-(?:{run_directory._ANIMALS.replace(' ', '|')})\b",
+        rf"\b(?:{network_names._ADJECTIVES.replace(' ', '|')})-(?:{network_names._ANIMALS.replace(' ', '|')})\b",
         "NETWORK",
     ),
     (r"\b\d\d:\d\d:\d\d\b", "TIME"),

@@ -7,7 +7,7 @@ limits           setrlimit accepts all limits            it rejects some limits
 memory           freed pages become zeros                they can keep their content
 allocator        tells glibc to return memory            does nothing
 mapped_files     releases LMDB's pages                   does nothing
-file_systems     reads the type of a file system from mount, which has another format on each system
-port_holder      finds in /proc who listens on a port    does not know; two programs can have the same port
+file_systems     a and A are two files                   usually one file; mount prints another format
+port_holder      finds in /proc who listens on a port    asks lsof; two programs can have the same port
 cache_folder     where caches are, whether only this user can write there, and locks for their files
 """

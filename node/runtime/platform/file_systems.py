@@ -1,4 +1,4 @@
-"""Finds the type of the file system of a folder, from the output of ``mount``."""
+"""Facts about the file system of a folder."""
 
 from __future__ import annotations
 
@@ -31,3 +31,16 @@ def remote_file_system(folder: Path, mounts: str | None = None) -> str:
     # if two are mounted at the same place, the later one counts
     kind = max(reversed(found), key=lambda mount: mount[0])[1] if found else ""
     return kind if REMOTE.fullmatch(kind) else ""
+
+
+def ignores_case(folder: Path) -> bool:
+    """Whether names that differ only in case mean the same file, as on most Macs. The folder need not exist yet."""
+    existing = next(path for path in (folder, *folder.parents) if os.path.exists(path))
+    probe = existing / f".case-{os.getpid()}"
+    try:
+        probe.touch()
+        found = os.path.exists(existing / probe.name.upper())
+        probe.unlink()
+    except OSError:
+        return False
+    return found

@@ -7,7 +7,7 @@ import pytest
 
 from evmesh.network.__main__ import run
 from evmesh.network.cli import group, quantities
-from evmesh.network.cluster import run_directory
+from evmesh.network.cluster import network_names
 from evmesh.network.failures import BadInput
 
 
@@ -119,7 +119,7 @@ def test_failures_as_json(capsys):
 
 def test_the_other_networks_are_named_after_the_latest_was_removed(capsys, make_run):
     make_run("some-run")
-    (run_directory.state_home() / "latest").unlink(missing_ok=True)
+    (network_names.state_home() / "latest").unlink(missing_ok=True)
     code, _, err = outcome(capsys, "bisect", "n0", "n1")
     assert (code, "some-run" in err, "no network yet" in err) == (1, True, False), err
 

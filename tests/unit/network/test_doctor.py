@@ -41,7 +41,7 @@ def test_a_check_that_the_system_refuses_does_not_hide_the_others(monkeypatch, c
     def refuse():
         raise PermissionError(errno.EACCES, "Permission denied", "/state/evmesh")
 
-    monkeypatch.setattr("evmesh.network.cluster.run_directory.state_home", refuse)  # root may open every real folder
+    monkeypatch.setattr("evmesh.network.cluster.network_names.state_home", refuse)  # root may open every real folder
     monkeypatch.setenv("EVMESH_EVM", "plain")
     assert doctor.main(["--json"], standalone_mode=False) == 1
     checks = {check["check"]: check for check in json.loads(capsys.readouterr().out)["checks"]}

@@ -1,5 +1,6 @@
 """Run directories: names, links, finding them, refusing what is not ours."""
 
+import contextlib
 import errno
 import json
 import os
@@ -10,23 +11,31 @@ from pathlib import Path
 import pytest
 
 from evmesh.network.cli.output import with_tilde
-from evmesh.network.cluster import process, run_directory
+from evmesh.network.cluster import network_names, process, run_directory
 from evmesh.network.failures import BadInput, Busy, Failure
+from evmesh.node.runtime.platform import file_systems
 from evmesh.node.runtime.platform.cache_folder import cache_folder
 
 
 def test_names_are_two_words_and_new(make_run):
-    name = run_directory.new_name()
+    name = network_names.new_name()
     adjective, animal = name.split("-")
     assert adjective.isalpha()
     assert animal.isalpha()
-    assert run_directory.check_name(name) == name
+    assert network_names.check_name(name) == name
 
 
 @pytest.mark.parametrize("name", ["../x", "a/b", ".x", "-x", "latest", "x" * 65, "a b", "ü", "..", "-"])
 def test_names_that_leave_the_folder_are_refused(name):
     with pytest.raises(BadInput):
-        run_directory.check_name(name)
+        network_names.check_name(name)
+
+
+@pytest.mark.parametrize("ignores_case", [False, True])
+def test_latest_in_capitals_is_refused_only_where_it_is_the_link(monkeypatch, state_home, ignores_case):
+    monkeypatch.setattr(file_systems, "ignores_case", {state_home: ignores_case}.get)
+    with pytest.raises(BadInput, match="link to the newest network") if ignores_case else contextlib.nullcontext():
+        assert run_directory.create("Latest").path.is_dir()
 
 
 def test_a_name_is_taken_once(make_run):
@@ -170,7 +179,7 @@ def test_a_user_without_a_home_has_the_root_folder_as_in_docker(monkeypatch):
     for variable in ("HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME", "EVMESH_CACHE_DIR"):
         monkeypatch.delenv(variable, raising=False)
     monkeypatch.setattr(os, "getuid", lambda: 1_234_567_890)  # no such user
-    assert run_directory.state_home() == Path("/.local/state/evmesh")
+    assert network_names.state_home() == Path("/.local/state/evmesh")
     assert cache_folder("native") == Path("/.cache/evmesh/native")
     assert with_tilde(Path("/data/evmesh")) == "/data/evmesh"
 
@@ -210,8 +219,8 @@ def test_files_open_after_an_editor_has_saved_them_with_a_byte_order_mark(make_r
 
 
 def test_a_name_gets_a_number_when_the_folder_has_all_plain_ones(monkeypatch, tmp_path):
-    monkeypatch.setattr(run_directory, "_ADJECTIVES", "able")
-    monkeypatch.setattr(run_directory, "_ANIMALS", "robin")
-    assert run_directory.new_name(tmp_path) == "able-robin"
+    monkeypatch.setattr(network_names, "_ADJECTIVES", "able")
+    monkeypatch.setattr(network_names, "_ANIMALS", "robin")
+    assert network_names.new_name(tmp_path) == "able-robin"
     run_directory.create("able-robin", tmp_path)
-    assert run_directory.new_name(tmp_path).removeprefix("able-robin-").isdecimal()
+    assert network_names.new_name(tmp_path).removeprefix("able-robin-").isdecimal()

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from evmesh.node.runtime.platform.file_systems import remote_file_system
+from evmesh.node.runtime.platform.file_systems import ignores_case, remote_file_system
 
 LINUX = """\
 /dev/sda1 on / type ext4 (rw,relatime)
@@ -48,3 +48,9 @@ def test_a_disk_whose_name_is_not_utf_8_does_not_hide_the_others(tmp_path, monke
     (tmp_path / "mount").chmod(0o700)
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
     assert remote_file_system(Path("/mnt/c/Users/me")) == "9p"
+
+
+def test_whether_a_disk_ignores_case_is_found_without_leaving_anything(tmp_path):
+    (tmp_path / "a").touch()
+    assert ignores_case(tmp_path / "not" / "yet") == (tmp_path / "A").exists()
+    assert list(tmp_path.iterdir()) == [tmp_path / "a"]
