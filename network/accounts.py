@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Final
 
 from evmesh.network.failures import BadInput
+from evmesh.network.misplaced_secrets import quoted
 from evmesh.node.crypto.hashes import keccak256
 from evmesh.node.crypto.secp256k1 import ORDER, address_of_private_key, compressed_public_key_of
 from evmesh.node.primitives.frozen import frozen
@@ -152,12 +153,9 @@ def parse_address(text: str) -> Address:
     """Parse an address with 0x. Mixed upper and lower case must be the right checksum (EIP-55). Raises BadInput."""
     text = "0x" + text[2:] if text.startswith("0X") else text
     digits = text.removeprefix("0x")
-    try:
-        address = Address(bytes.fromhex(digits))
-    except ValueError:
-        raise BadInput(f"{text!r} is not an address", "an address is 0x and 40 hex digits") from None
-    if len(address) != 20 or len(digits) != 40 or not text.startswith("0x"):
-        raise BadInput(f"{text!r} is not an address", "an address is 0x and 40 hex digits")
+    if not re.fullmatch(r"0x[0-9a-fA-F]{40}", text):
+        raise BadInput(f"{quoted(text)} is not an address", "an address is 0x and 40 hex digits")
+    address = Address(bytes.fromhex(digits))
     if digits not in (digits.lower(), digits.upper()) and checksum_address(address) != text:
         raise BadInput(
             f"{text} has a wrong checksum",

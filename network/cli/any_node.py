@@ -16,6 +16,7 @@ from evmesh.network.failures import BadInput, Failure
 from evmesh.network.faults.kinds import bug_of
 from evmesh.network.findings import Ask
 from evmesh.network.long_requests import LongRequestClient
+from evmesh.network.misplaced_secrets import with_short_urls
 from evmesh.network.provision import read_secret
 from evmesh.node.chain.genesis import GenesisError, parse_genesis
 from evmesh.node.config import ConfigError, load_config
@@ -58,7 +59,7 @@ def any_node(
             client = _executing(folder, answering, more) if executing else None
             return client or AnyNode(node.name, answering.call, folder)
     raise BadInput(
-        f"{text!r} is not a node of {network.name}",
+        f"{with_short_urls(text)!r} is not a node of {network.name}",
         f"the nodes are {', '.join(node.name for node in network.nodes)}; or give an http:// address, or the "
         "folder of a stopped node or an imported chain",
     )

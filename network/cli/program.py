@@ -13,6 +13,7 @@ from evmesh.network import interrupts
 from evmesh.network.cli.group import evmesh
 from evmesh.network.cli.output import report_failure
 from evmesh.network.failures import EXIT_FAILURE, EXIT_INTERRUPTED, Failure, system_error_in_words
+from evmesh.network.misplaced_secrets import usage_error
 from evmesh.network.say import nobody_reads, open_closed_streams, replace_missing_characters, say
 
 _HINTS: Final = {
@@ -54,7 +55,8 @@ def _run(words: list[str]) -> int:
     except click.ClickException as error:
         text = io.StringIO()
         error.show(text)
-        for line in text.getvalue().splitlines():
+        usage, label, message = text.getvalue().partition("Error: ")
+        for line in (usage + label + usage_error(message, words)).splitlines():
             say(line, sys.stderr)
         return error.exit_code
     except (KeyboardInterrupt, click.Abort):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Final
@@ -13,6 +14,7 @@ from evmesh.network.cluster.observer import refuse_paused, states_of
 from evmesh.network.cluster.run_directory import NetworkFile, RunDirectory
 from evmesh.network.failures import BadInput
 from evmesh.network.load.contracts import Function, bundled, find_function, functions_of, parse_signature
+from evmesh.network.misplaced_secrets import looks_like_key, quoted
 from evmesh.network.provision import funded_accounts
 from evmesh.network.user_files import read_text
 from evmesh.node.crypto.secp256k1 import ORDER, address_of_private_key
@@ -24,6 +26,12 @@ KEY_FILE_BYTES_MAX: Final = 1024
 
 def account_of(network: NetworkFile, text: str, key_file: Path | None = None) -> Account:
     """The signer: a funded account by index or address, or the key in a file. Raises BadInput."""
+    given = str(key_file or text)
+    if looks_like_key(given) and not os.path.exists(given):
+        raise BadInput(
+            "the signer looks like a private key, which evmesh does not take on the command line",
+            "save the key in a file, and give the file's name with --key-file",
+        )
     if key_file is not None:
         return _account_from_file(key_file)
     accounts = funded_accounts(network)
@@ -62,7 +70,7 @@ def target_of(run: RunDirectory, network: NetworkFile, text: str) -> Address:
         return parse_address(str(contract["address"]))
     if not text.startswith(("0x", "0X")):
         raise BadInput(
-            f"{text!r} is no account index, address or deployed contract",
+            f"{quoted(text)} is no account index, address or deployed contract",
             f"deployed: {', '.join(run.contracts()) or 'none'}; accounts: evmesh accounts",
         )
     return parse_address(text)
