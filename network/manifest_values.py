@@ -28,6 +28,8 @@ FIRST_NUMBER_MAX: Final = 2**53
 KEYS_MAX: Final = 64
 """The maximum number of validators for one node."""
 ACCOUNTS_MAX: Final = 1000
+_HEADER_CHARACTERS_MAX: Final = 8192
+"""What web servers usually accept. A signed token can have several thousand characters."""
 
 
 def read_value(read: Callable[[object], Any], value: object, where: str) -> Any:
@@ -59,9 +61,14 @@ def _choice(options: tuple[str, ...]) -> Callable[[object], str]:
     return read
 
 
-def _text(value: object) -> str:
-    if not isinstance(value, str) or not value or len(value) > 1000:
+def _text(value: object, characters_max: int = 1000) -> str:
+    """The errors leave out what may be a secret: a mnemonic as a list, headers as a table, a long token."""
+    if isinstance(value, int | float) or not value:
         raise BadInput(f"{value!r} is not a text")
+    if not isinstance(value, str):
+        raise BadInput(f"a value of type {type(value).__name__} is not a text")
+    if len(value) > characters_max:
+        raise BadInput(f"the text has more than {characters_max} characters")
     return value
 
 
@@ -188,7 +195,9 @@ READERS: Final[Mapping[str, Callable[[object], Any]]] = {
     "genesis": _path,
     "fork_url": lambda value: tuple(read_url(_text(url)) for url in _several(value)),
     "fork_block_number": _number(-(2**63), 2**63 - 2),
-    "fork_header": lambda value: tuple(read_header(_text(header)) for header in _several(value)),
+    "fork_header": lambda value: tuple(
+        read_header(_text(header, _HEADER_CHARACTERS_MAX)) for header in _several(value)
+    ),
     "fork_retries": _number(0, 100),
     "fork_rate": _number(0, 100_000),
     "fork_cache": lambda value: value if isinstance(value, bool) else _path(value),

@@ -47,7 +47,9 @@ def address_of(account: Who, accounts: Sequence[Account]) -> Address:
     if isinstance(address, str):
         return parse_address(address)
     if not isinstance(address, bytes) or len(address) != 20:
-        raise BadInput(f"{account!r:.80} is not an address", "give 20 bytes, 0x and 40 hex digits, or an account")
+        may_be_key = isinstance(address, bytes) and len(address) == 32
+        given = "a value of 32 bytes" if may_be_key else f"{account!r:.80}"
+        raise BadInput(f"{given} is not an address", "give 20 bytes, 0x and 40 hex digits, or an account")
     return Address(bytes(address))
 
 

@@ -7,6 +7,8 @@ import pytest
 from evmesh.network.__main__ import run
 from evmesh.network.cli.resolve import account_of, target_of
 from evmesh.network.failures import BadInput
+from evmesh.network.lab.arguments import address_of
+from evmesh.network.manifest import Manifest
 
 KEY = "5ec4e7" * 10 + "0123"
 WORDS = ("legal", *["sausage"] * 11)
@@ -76,3 +78,29 @@ def test_other_extra_arguments_are_shown(capsys, word):
 def test_a_providers_url_in_place_of_a_node_is_not_repeated(capsys, make_run):
     assert run(["bisect", URL, "n0", "--network", make_run().name]) == 2
     check("".join(capsys.readouterr()), "'https://rpc.test:8443/…' is not a node")
+
+
+@pytest.mark.parametrize(
+    ("key", "value", "said"),
+    [
+        ("mnemonic", list(WORDS), "a value of type list is not a text"),
+        ("fork_url", URL.encode(), "a value of type bytes is not a text"),
+        ("fork_url", URL + "a" * 1000, "has more than 1000 characters"),
+        ("fork_header", {"Authorization": KEY}, "a value of type dict is not a text"),
+        ("fork_header", "Authorization: " + KEY * 128, "has more than 8192 characters"),
+    ],
+    ids=lambda value: str(value)[:20],
+)
+def test_a_setting_of_the_wrong_type_or_size_is_not_repeated(key, value, said):
+    with pytest.raises(BadInput) as caught:
+        Manifest().with_values({key: value}, "test")
+    check(caught.value.message, said)
+
+
+def test_a_header_can_hold_a_long_token():
+    assert Manifest().with_values({"fork_header": "A: " + KEY * 100}, "test").fork_header == (("A", KEY * 100),)
+
+
+def test_the_bytes_of_a_key_in_place_of_an_address_are_not_repeated():
+    with pytest.raises(BadInput, match=r"^a value of 32 bytes is not an address"):
+        address_of(bytes.fromhex(KEY), [])
