@@ -10,7 +10,7 @@ import shutil
 import sys
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import click
 
@@ -271,6 +271,10 @@ def _provision_external(manifest: Manifest, folder: Path, out: Output) -> None:
     )
 
 
+_LOAD_ZSH_COMPLETION: Final = "(( $+functions[compdef] )) || { autoload -Uz compinit && compinit -i; }"
+"""The zsh of a new Mac has not loaded its completion system. -i: skip unsafe folders, and do not ask the user."""
+
+
 @click.command(epilog='\b\nExamples:\n  eval "$(evmesh completion bash)"\n  evmesh completion fish | source\n')
 @click.argument("shell", type=click.Choice(["bash", "zsh", "fish"]))
 @json_option
@@ -282,6 +286,8 @@ def completion(shell: str, as_json: bool) -> None:
     if kind is None:
         raise BadInput(f"no completion for {shell}", "choose bash, zsh or fish")
     script = kind(evmesh, {}, "evmesh", "_EVMESH_COMPLETE").source()
+    if shell == "zsh":
+        script = script.replace("\n", f"\n{_LOAD_ZSH_COMPLETION}\n", 1)  # zsh wants #compdef in the first line
     out = Output(as_json)
     out.lines(script.split("\n"))
     out.document({"shell": shell, "script": script})

@@ -6,6 +6,7 @@ import os
 import pty
 import re
 import select
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -240,6 +241,14 @@ def test_completion_as_bash_asks_for_it(make_run, words, offered, state_home):
         },
     )
     assert f"plain,{offered}" in done.stdout, done.stderr + done.stdout
+
+
+@pytest.mark.skipif(not shutil.which("zsh"), reason="needs zsh")
+def test_completion_works_in_a_zsh_without_settings(tmp_path):
+    script = 'eval "$("$0" -m evmesh.network completion zsh)" && print $_comps[evmesh]'
+    environment = {**os.environ, "ZDOTDIR": str(tmp_path)}
+    done = subprocess.run(["zsh", "-f", "-c", script, sys.executable], capture_output=True, text=True, env=environment)
+    assert (done.stdout, done.stderr) == ("_evmesh_completion\n", "")
 
 
 def test_json_documents_are_not_decorated():
