@@ -46,6 +46,15 @@ def test_a_diary_is_found():
     assert not HISTORY.search("0xd6351db3…f40762, 1797616468 and feeded, 59c6f56d04617f2080a0c0a419d1c186")
 
 
+@pytest.mark.parametrize("path", [ROOT / "README.md", *PAGES], ids=lambda path: str(path.relative_to(ROOT)))
+def test_no_command_has_a_comment(path):
+    """On a Mac the shell is zsh, which by default passes a typed comment to the command as arguments."""
+    page = path.read_text("utf-8")
+    scripts = "".join(re.findall(r"^```(?:sh|bash|shell)\n(.*?)^```$", page, re.M | re.S))
+    commands = [*re.findall(r"^\$ .*", page, re.M), *scripts.splitlines()]
+    assert [command for command in commands if re.search(r"(^|\s)# ", command)] == []
+
+
 def test_the_page_on_python_is_of_today():
     assert text_of("PYTHON.md") == as_markdown(), "python -m evmesh.network.python_reference > network/docs/PYTHON.md"
 

@@ -46,7 +46,7 @@ def test_the_readme(terminal):
     if code:
         pytest.skip(f"no package index to install from: {said[-1]}")
     typed_here = [
-        (r"\bURL\b(?!:)", f"file://{ROOT}"),
+        (r"\bURL\b", f"file://{ROOT}"),
         (r"^scripts/test\b", "PYTEST_ADDOPTS=tests/unit/primitives scripts/test"),
     ]
     follow((ROOT / "README.md").read_text("utf-8"), terminal, typed_here)

@@ -1,8 +1,7 @@
 """A page of the manual as a reader uses it: every command typed into one shell, every answer compared with the page.
 
 Compared is the shape: numbers, hashes, times and names of networks and nodes may be others. A line ``…`` or ``⋮`` of
-the page stands for any number of lines. A command that ends with another code than 0 says so in its comment:
-``# exit code 3``.
+the page stands for any number of lines. A command that ends with another code than 0 is followed by ``echo $?``.
 """
 
 import itertools
@@ -52,12 +51,7 @@ class Step:
     text: str
     file: str = ""
     answer: list = field(default_factory=list)
-
-    @property
-    def exit_code(self):
-        """What the command's comment says, else 0."""
-        told = re.search(r"#.*exit code (\d+)", self.text)
-        return int(told[1]) if told else 0
+    exit_code: int = 0
 
 
 TWO_BRANCHES = Step("evmesh tree | grep '^├─ #'")
@@ -69,8 +63,11 @@ def steps_of(page):
     found = []
     for kind, text in FENCE.findall(page):
         if kind == "console":
-            for line in text.splitlines():
-                if line.startswith("$ "):
+            lines = iter(text.splitlines())
+            for line in lines:
+                if line == "$ echo $?":
+                    found[-1].exit_code = int(next(lines))
+                elif line.startswith("$ "):
                     found.append(Step(line[2:]))
                 else:
                     found[-1].answer.append(line)

@@ -42,8 +42,7 @@ def test_another_shape(page, said):
 
 
 def test_steps():
-    page = "```console\n$ one  # exit code 3\nan answer\n$ two\n```\ntext\n"
+    page = "```console\n$ one\nan answer\n$ echo $?\n3\n$ two\n```\ntext\n"
     page += "```python\n# a.py\nb = 1\n```\n```python\nc\n```\n"
     steps = steps_of(page)
-    assert steps == [Step("one  # exit code 3", answer=["an answer"]), Step("two"), Step("# a.py\nb = 1\n", "a.py")]
-    assert [step.exit_code for step in steps] == [3, 0, 0]
+    assert steps == [Step("one", answer=["an answer"], exit_code=3), Step("two"), Step("# a.py\nb = 1\n", "a.py")]
