@@ -83,6 +83,18 @@ def test_the_branch_with_most_nodes_has_the_first_lane():
     assert (tree["lowest"], tree["highest"], tree["left_out"]) == (0, 9, 0)
 
 
+def test_blocks_keep_their_order_when_another_branch_takes_the_lead():
+    orders, leaders = [], []
+    for third in (LEFT, RIGHT):
+        reports, memory = reports_of(node("n0", LEFT), node("n1", RIGHT), node("n2", third)), Following()
+        memory.take(reports)
+        blocks = tree_view(reports, memory, unfinalized(reports))["blocks"]
+        orders.append([block["hash"] for block in blocks])
+        leaders.append([block["hash"] for block in blocks if block["lane"] == 0][-1])
+    assert leaders == ["l8", "r9"]
+    assert orders[0] == orders[1]
+
+
 def test_heads_far_behind_stay_in_sight_with_the_place_where_they_part():
     far = chain("l", 9, 60, "l8")
     reports, memory = reports_of(node("n0", LEFT + far), node("n1", RIGHT)), Following()
