@@ -48,7 +48,7 @@ export function drawTree(place, note, tree, names) {
  * and as many of the newest as fit beside them.
  */
 function columnsOf(blocks, known, fit) {
-  const newestFirst = blocks.toSorted((one, other) => other.number - one.number);
+  const newestFirst = [...blocks].sort((one, other) => other.number - one.number);
   const heads = newestFirst.filter((block) => block.head_of.length);
   const forks = newestFirst.filter((block) => block.state !== "lost").map((block) => known.get(block.stands_on)).filter((below, at, all) => below && all.indexOf(below) !== at);
   const wanted = new Set([newestFirst[0], ...heads, ...forks, ...newestFirst].filter(Boolean).map((block) => block.number));
