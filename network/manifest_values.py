@@ -62,7 +62,7 @@ def _choice(options: tuple[str, ...]) -> Callable[[object], str]:
 
 
 def _text(value: object, characters_max: int = 1000) -> str:
-    """The errors leave out what may be a secret: a mnemonic as a list, headers as a table, a long token."""
+    """Check a text. Errors do not show lists, tables or long texts, because they can hold a mnemonic or a token."""
     if isinstance(value, int | float) or not value:
         raise BadInput(f"{value!r} is not a text")
     if not isinstance(value, str):

@@ -33,7 +33,7 @@ def with_short_urls(text: str) -> str:
 
 
 def usage_error(message: str, words: Sequence[str]) -> str:
-    """An error of click without the secrets among ``words``, the command line."""
+    """click's error message without secrets. ``words``: the command line."""
     options = [option for word in words if (option := word.partition("=")[0]) in _OPTIONS_WITH_SPACES]
     if options and message.startswith(_EXTRA_ARGUMENTS):
         return f"{_EXTRA_ARGUMENTS}s. Put the value of {' and of '.join(dict.fromkeys(options))} in quotes."

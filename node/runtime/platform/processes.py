@@ -120,7 +120,8 @@ def _ps(pids: Collection[int], *columns: str) -> dict[int, list[str]]:
     if not asked:
         return {}
     # one option for each column: ps reads everything after the first = as the title of that column
-    command = ["ps", *(word for column in ("pid", *columns) for word in ("-o", f"{column}=")), "-p", asked]
+    # -ww: do not cut lines to the width of the terminal
+    command = ["ps", "-ww", *(word for column in ("pid", *columns) for word in ("-o", f"{column}=")), "-p", asked]
     done = subprocess.run(command, capture_output=True, text=True, check=False, env={**os.environ, **_C_WORDS})
     rows = [line.strip().split(maxsplit=len(columns)) for line in done.stdout.splitlines()]
     return {int(row[0]): row[1:] for row in rows if len(row) > len(columns)}

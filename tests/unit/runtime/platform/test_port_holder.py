@@ -32,6 +32,7 @@ def test_a_name_that_linux_cuts_inside_a_character_is_still_shown():
 @pytest.mark.skipif(not shutil.which("lsof"), reason="needs lsof")
 def test_without_proc_lsof_finds_the_listener_and_not_its_client(monkeypatch):
     monkeypatch.setattr(system, "HAS_PROC", False)
+    monkeypatch.setenv("COLUMNS", "20")
     command = [sys.executable, "-c", SERVER]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:
         port = int(server.stdout.readline())
