@@ -18,11 +18,12 @@ from evmesh.network.cluster import node_file
 from evmesh.network.cluster.process import write_json
 from evmesh.network.cluster.run_directory import REMOTE_FOLDER, NetworkFile, RunDirectory
 from evmesh.network.failures import BadInput
-from evmesh.network.fork_source import SOURCE_FILE, Source, place_of
+from evmesh.network.fork_source import SOURCE_FILE, Source
 from evmesh.network.manifest import Manifest
 from evmesh.network.provision import Place, provision
 from evmesh.node.chain.pinned_facts import DOOR_FILE
 from evmesh.node.config import LOOPBACK, ConfigError, load_config
+from evmesh.node.runtime.addresses import place_of
 
 HTTP_PORT: Final = 8545
 P2P_PORT: Final = 30303

@@ -26,17 +26,6 @@ SECRET_CHARACTERS_MIN: Final = 6
 """Shorter parts of a URL are not treated as secrets."""
 
 
-def place_of(url: str) -> str:
-    """Scheme, host and port: the part of a URL that messages can show."""
-    parts = urlsplit(url)
-    try:
-        port = f":{parts.port}" if parts.port else ""
-    except ValueError:
-        port = ""
-    host = parts.hostname or "?"
-    return f"{parts.scheme}://{f'[{host}]' if ':' in host else host}{port}"
-
-
 def read_url(text: str) -> str:
     """Read a URL from the user, or from the variable in ``$NAME``. Raises BadInput, whose text does not contain it."""
     url = text.strip()

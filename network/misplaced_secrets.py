@@ -9,8 +9,10 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
+from evmesh.node.runtime.addresses import place_of, split_url
+
 _KEY: Final = r"\b(?:0[xX])?[0-9a-fA-F]{64}\b"
-_URL: Final = r"(?P<scheme>\b[a-z]{2,5}://)(?:[^/\s]*@)?(?P<host>[^/?#\s')]*)(?P<rest>[^\s')]*)"
+_URL: Final = r"\b[a-z]{2,5}://[^\s')]*"
 _QUOTED_CHARACTERS_MAX: Final = 60
 """More than an address has, and less than a key."""
 _OPTIONS_WITH_SPACES: Final = ("--mnemonic", "-m", "--fork-header")
@@ -29,7 +31,7 @@ def quoted(text: str) -> str:
 
 def with_short_urls(text: str) -> str:
     """The text with only the scheme, the host and the port of each URL."""
-    return re.sub(_URL, lambda url: url["scheme"] + url["host"] + ("/…" if url["rest"] else ""), text)
+    return re.sub(_URL, lambda url: place_of(url[0]) if split_url(url[0]) else "<a URL>", text)
 
 
 def usage_error(message: str, words: Sequence[str]) -> str:

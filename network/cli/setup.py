@@ -22,7 +22,7 @@ from evmesh.network.failures import BadInput, Failure, system_error_in_words
 from evmesh.network.manifest import GENESIS_FILE, Manifest
 from evmesh.node.evm.native import choice, elf, object_file
 from evmesh.node.runtime.platform import chosen, limits
-from evmesh.node.runtime.platform.file_systems import remote_file_system
+from evmesh.node.runtime.platform.file_systems import nearest_existing, remote_file_system
 from evmesh.node.types.engines import ENGINES, POS
 from evmesh.node.version import VERSION
 
@@ -130,23 +130,18 @@ def _default_ports() -> tuple[bool, str]:
     return not busy, f"in use: {', '.join(busy)}; use --port and --p2p-port" if busy else "free"
 
 
-def _existing(path: Path) -> Path:
-    while not path.exists():
-        path = path.parent
-    return path
-
-
 def _state_folder() -> tuple[bool, str]:
     home = network_names.state_home()
-    if kind := remote_file_system(_existing(home)):
+    existing = nearest_existing(home)
+    if kind := remote_file_system(existing):
         return False, f"{home} is on {kind}, which can damage databases; set XDG_STATE_HOME to a folder on a local disk"
-    if not os.access(_existing(home), os.W_OK):
-        return False, f"you may not write to {_existing(home)}; set XDG_STATE_HOME to a folder you can write"
+    if not os.access(existing, os.W_OK):
+        return False, f"you may not write to {existing}; set XDG_STATE_HOME to a folder you can write"
     return True, str(home)
 
 
 def _disk() -> tuple[bool, str]:
-    free = shutil.disk_usage(_existing(network_names.state_home())).free
+    free = shutil.disk_usage(nearest_existing(network_names.state_home())).free
     return free >= _DISK_BYTES_MIN, f"{free // 2**20} MiB free"
 
 
@@ -272,7 +267,7 @@ def _provision_external(manifest: Manifest, folder: Path, out: Output) -> None:
 
 
 _LOAD_ZSH_COMPLETION: Final = "(( $+functions[compdef] )) || { autoload -Uz compinit && compinit -i; }"
-"""The zsh of a new Mac has not loaded its completion system. -i: skip unsafe folders, and do not ask the user."""
+"""By default zsh does not load its completion system. With -i, compinit skips unsafe folders without asking."""
 
 
 @click.command(epilog='\b\nExamples:\n  eval "$(evmesh completion bash)"\n  evmesh completion fish | source\n')

@@ -30,7 +30,7 @@ def tree_view(reports: Reports, memory: BlockMemory, tree: Mapping[str, TreeBloc
     finalized = max((report.number("finalized") for report in reports.answering), default=0)
     blocks = []
     drawn = {key for key in shown if lanes.get(key, LANES_MAX) < LANES_MAX}
-    # not by lane: lanes change with the lead, and a browser hides an element for a moment when its order changes
+    # not by lane: branches swap lanes, and the page fades a block in again if its place in this list changes
     for block in sorted(shown.values(), key=lambda block: (block.number, block.block_hash)):
         if block.block_hash not in drawn:
             continue

@@ -11,9 +11,10 @@ from typing import Any, Final
 
 import certifi
 
-from evmesh.network.fork_source import Source, place_of, without_secrets
+from evmesh.network.fork_source import Source, without_secrets
 from evmesh.network.remote.call_errors import call_error
 from evmesh.node.primitives.json_rpc import METHOD_NOT_FOUND
+from evmesh.node.runtime.addresses import place_of
 
 Call = tuple[str, list[Any]]
 

@@ -16,7 +16,7 @@ from typing import Any, Final, Self
 
 from evmesh.network import interrupts
 from evmesh.network.failures import BadInput, Failure
-from evmesh.network.fork_source import Source, place_of
+from evmesh.network.fork_source import Source
 from evmesh.network.remote.answers import WrongAnswer, block_of
 from evmesh.network.remote.fetching import Fetching, NotFetched
 from evmesh.network.remote.known_networks import hardfork_of
@@ -31,6 +31,7 @@ from evmesh.node.forks.names import KNOWN, fork_named
 from evmesh.node.primitives.hexadecimal import to_data, to_quantity
 from evmesh.node.primitives.scalars import Address, Hash32
 from evmesh.node.rpc.other_rules import compared_transactions
+from evmesh.node.runtime.addresses import place_of
 from evmesh.node.state.diff import StateDiff
 from evmesh.node.state.journal import JournaledState
 from evmesh.node.state.overrides import AccountOverride, OverlayView, overridden

@@ -33,13 +33,19 @@ def remote_file_system(folder: Path, mounts: str | None = None) -> str:
     return kind if REMOTE.fullmatch(kind) else ""
 
 
+def nearest_existing(path: Path) -> Path:
+    """The path if it exists, or else the nearest folder above it that does. Raises OSError."""
+    while not path.exists():
+        path = path.parent
+    return path
+
+
 def ignores_case(folder: Path) -> bool:
     """Whether names that differ only in case mean the same file, as on most Macs. The folder need not exist yet."""
-    existing = next(path for path in (folder, *folder.parents) if os.path.exists(path))
-    probe = existing / f".case-{os.getpid()}"
     try:
+        probe = nearest_existing(folder) / f".case-{os.getpid()}"
         probe.touch()
-        found = os.path.exists(existing / probe.name.upper())
+        found = probe.with_name(probe.name.upper()).exists()
         probe.unlink()
     except OSError:
         return False

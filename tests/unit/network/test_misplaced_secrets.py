@@ -59,9 +59,9 @@ def test_a_key_file_may_have_a_name_that_looks_like_a_key(make_run, tmp_path, mo
         (("provision", "--mnemonic=" + WORDS[0], *WORDS[1:]), "Put the value of --mnemonic in quotes"),
         (("anvil", "-m", *WORDS), "Put the value of -m in quotes"),
         (("anvil", "--fork-header", "Authorization:", "5ec4e7"), "Put the value of --fork-header in quotes"),
-        (("anvil", URL), "unexpected extra argument (https://rpc.test:8443/…)"),
-        (("anvil", "--fork-block-number", URL), "'https://rpc.test:8443/…' is not a valid integer"),
-        (("anvil", "http://[::1/5ec4e7"), "unexpected extra argument"),
+        (("anvil", URL), "unexpected extra argument (https://rpc.test:8443)"),
+        (("anvil", "--fork-block-number", URL), "'https://rpc.test:8443' is not a valid integer"),
+        (("anvil", "http://[::1/5ec4e7"), "unexpected extra argument (<a URL>)"),
     ],
 )
 def test_a_usage_error_does_not_repeat_a_secret(capsys, words, said):
@@ -77,7 +77,7 @@ def test_other_extra_arguments_are_shown(capsys, word):
 
 def test_a_providers_url_in_place_of_a_node_is_not_repeated(capsys, make_run):
     assert run(["bisect", URL, "n0", "--network", make_run().name]) == 2
-    check("".join(capsys.readouterr()), "'https://rpc.test:8443/…' is not a node")
+    check("".join(capsys.readouterr()), "'https://rpc.test:8443' is not a node")
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ import pytest
 from aiohttp import web
 
 from evmesh.network.failures import BadInput
-from evmesh.network.fork_source import Source, place_of, read_header, read_url, without_secrets
+from evmesh.network.fork_source import Source, read_header, read_url, without_secrets
 from evmesh.network.remote import endpoint as endpoints
 from evmesh.network.remote.fetching import HISTORY, Fetching, NotFetched
 from evmesh.node.chain.contents import Contents
@@ -19,6 +19,7 @@ from evmesh.node.crypto.hashes import EMPTY_TRIE_ROOT
 from evmesh.node.primitives.hexadecimal import to_data
 from evmesh.node.primitives.scalars import Address
 from evmesh.node.rpc.encoding import block as block_json
+from evmesh.node.runtime.addresses import place_of
 from evmesh.node.state.genesis_state import GenesisAccount, state_from_alloc
 from evmesh.node.state.pinned import AS_PINNED
 from evmesh.node.state.view import TrieView, account_key, slot_key
